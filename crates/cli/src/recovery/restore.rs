@@ -290,9 +290,9 @@ fn next_steps(
     if let Some(reason) = &started.manual_admission {
         let _ = writeln!(
             text,
-            "The other Regions won't admit this Region automatically, because {reason}. Once it \
-             is running, run `meridian region admit` from any Region. To have just one Region \
-             admit it, run this in that Region:\n  \
+            "The other Regions won't admit this Region automatically, because {reason}, and it \
+             refuses requests until they have. Once it is running, run `meridian region admit` \
+             from any Region. To have just one Region admit it, run this in that Region:\n  \
              meridian region admit {} --ticket {}",
             config.node.region, started.ticket
         );

@@ -10,7 +10,7 @@ mod removal;
 use anyhow::{Result, bail, ensure};
 pub(crate) use fail_back::Arguments as FailBackArguments;
 use meridian_admin::ClusterSurvey;
-use meridian_api_types::admin::calls;
+use meridian_api_types::admin::{RegionStatus, calls};
 use meridian_model::Region;
 use serde_json::json;
 
@@ -57,8 +57,9 @@ pub(crate) enum Command {
     },
     /// Let nodes serve although they may not have their Region's data.
     ///
-    /// Use this if the nodes stopped because other nodes were restored or recovered by mistake. If
-    /// no node has data, this starts a new Region without keys.
+    /// Use this if a restored Region can't wait for its admission, or if the nodes stopped because
+    /// other nodes were restored or recovered by mistake. If no node has data, this starts a new
+    /// Region without keys.
     Resume {
         #[command(flatten)]
         confirmation: Confirmation,
@@ -143,8 +144,12 @@ async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<
     if status.leader.is_none() && status.identity_home.is_none() {
         return start_empty(place, &status.region, confirmation).await;
     }
+    let recovery = &status.recovery;
+    if !recovery.is_superseded && recovery.is_catching_up && !recovery.awaited.is_empty() {
+        return serve_unadmitted(place, &status, confirmation).await;
+    }
     ensure!(
-        status.recovery.is_superseded,
+        recovery.is_superseded,
         "these nodes are already serving {}, so there is nothing to resume",
         status.region
     );
@@ -158,6 +163,26 @@ async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<
                 follow its advice. Until then, these nodes won't receive revocations from other \
                 Regions.\n";
     Output::new(&json!({"resumed": status.region}), text)
+}
+
+async fn serve_unadmitted(
+    place: &RegionConnection,
+    status: &RegionStatus,
+    confirmation: Confirmation,
+) -> Result<Output> {
+    let region = &status.region;
+    let awaited: Vec<&str> = status.recovery.awaited.iter().map(Region::as_str).collect();
+    let awaited = awaited.join(", ");
+    confirmation.require(&format!(
+        "{region} will serve without the revocations from {awaited}, so it may accept access keys \
+         that were deleted since its backup. Resume?"
+    ))?;
+    place.call(calls::Resume).await?;
+    let text = format!(
+        "{region} no longer waits for its admission. Run `meridian region admit` as soon as it can \
+         reach {awaited}.\n"
+    );
+    Output::new(&json!({"resumed": region}), text)
 }
 
 async fn start_empty(

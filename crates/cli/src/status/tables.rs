@@ -54,7 +54,8 @@ pub(super) fn nodes(statuses: &[&RegionStatus]) -> String {
         let recovery = &status.recovery;
         let problem = (recovery.is_superseded || recovery.is_removed)
             .then_some("not serving requests")
-            .or(status.leader.is_none().then_some("no leader"));
+            .or(status.leader.is_none().then_some("no leader"))
+            .or(recovery.is_catching_up.then_some("waiting for other Regions"));
         for member in &status.nodes {
             table.add(node_row(&status.region, member, status.leader, problem));
         }

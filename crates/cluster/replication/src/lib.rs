@@ -52,7 +52,7 @@ pub use receive::witness::WitnessServer;
 pub use replicator::{PeersChanged, Replicator, ReplicatorConfig};
 pub use send::acquaintance::Acquaintance;
 pub use send::ask::AskError;
-pub use send::greeting::{Greeting, NoGreeting};
+pub use send::greeting::{Backlog, Greeting, NoGreeting};
 pub use send::membership::Membership;
 pub use send::offline::call_offline;
 pub use send::set_lag::KeyLag;

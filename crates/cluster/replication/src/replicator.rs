@@ -24,7 +24,7 @@ use crate::local::{AskHandler, LocalRegion, MaterialResealer};
 use crate::receive::receiver::LinkServer;
 use crate::send::acquaintance::{self, Acquaintance};
 use crate::send::ask::{self, AskError};
-use crate::send::greeting::{self, Greeting, NoGreeting};
+use crate::send::greeting::{self, Backlog, Greeting, NoGreeting};
 use crate::send::membership::{self, Membership};
 use crate::send::sender;
 use crate::send::set_lag::{self, KeyLag};
@@ -229,7 +229,15 @@ impl Replicator {
         is_wanted: impl Fn(&Greeting) -> bool + Send,
     ) -> Result<Greeting, NoGreeting> {
         let link = self.site.link(region).ok_or(NoGreeting::Refused)?;
-        greeting::greet(&self.site, &link, is_wanted).await
+        greeting::greet(&self.site, &link, false, is_wanted).await
+    }
+
+    /// Returns what another Region has for this one; `None` if its leader doesn't respond, or the
+    /// two aren't linked. If this node leads, that Region sends its revocations and identities here
+    /// before anything else. Takes at most 1.5 s.
+    pub async fn ask_for_backlog(&self, region: &Region) -> Option<Backlog> {
+        let link = self.site.link(region)?;
+        greeting::greet(&self.site, &link, self.site.is_leader(), |_| true).await.ok()?.backlog
     }
 
     /// Asks all nodes of another Region whether this one is still in the cluster. Can be called on

@@ -195,6 +195,8 @@ pub fn outage(status: &RegionStatus) -> Option<&'static str> {
         Some("its nodes are sealed, or can't use their data or audit trails")
     } else if leader.and_then(|node| node.report.as_ref()).is_some_and(|node| node.is_sealed) {
         Some("its leader is sealed")
+    } else if status.recovery.is_catching_up {
+        Some("it is waiting for the other Regions' revocations")
     } else {
         None
     }

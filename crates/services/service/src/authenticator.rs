@@ -84,7 +84,8 @@ impl Authenticator {
             // must retry.
             Err(CredentialFault::Unrecognized)
                 if self.node.group().freshness().is_none()
-                    || self.node.group().successor().is_some() =>
+                    || self.node.group().successor().is_some()
+                    || self.node.is_catching_up() =>
             {
                 Err(CredentialFault::Unavailable)
             }

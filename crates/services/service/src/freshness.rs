@@ -1,13 +1,19 @@
 //! Waiting until this node's state is recent enough for a request.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_identity::Caller;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::RegionState;
+use tokio::time::timeout;
 
 use crate::credentials::check_current;
+use crate::node::start::Stage;
 use crate::node::{NodeContext, read_deadline};
+
+/// Catching up usually takes less than this. If it doesn't, the client may want another Region.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 
 impl NodeContext {
     /// Waits until this node has applied every command that is committed now.
@@ -71,6 +77,28 @@ impl NodeContext {
             return Err(ServiceError::new(code, message));
         }
         Ok(())
+    }
+
+    /// Lets the request of a client pass once this node may serve it. A refusal has `code`.
+    ///
+    /// The caller was authenticated before this call, so it has to be checked again afterwards.
+    pub(crate) async fn await_service(&self, code: ErrorCode) -> Result<(), ServiceError> {
+        self.require_in_service()?;
+        if self.is_catching_up() { Box::pin(self.await_other_regions(code)).await } else { Ok(()) }
+    }
+
+    async fn await_other_regions(&self, code: ErrorCode) -> Result<(), ServiceError> {
+        let state = self.state_for_use(code).await?;
+        if self.start().behind().iter().any(|region| state.is_held_for(region)) {
+            let message = "This Region was restored, and doesn't serve requests until the other \
+                           Regions have admitted it. See `meridian status`.";
+            return Err(ServiceError::new(code, message));
+        }
+        if timeout(CATCH_UP_WAIT, self.start().reached(Stage::Serving)).await.is_err() {
+            let message = "This Region is catching up with the others. Try the request again.";
+            return Err(ServiceError::new(code, message));
+        }
+        self.require_in_service()
     }
 
     /// Refuses the request of a client if this node is superseded or removed. Operators can still

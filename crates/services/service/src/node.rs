@@ -18,7 +18,6 @@ use meridian_state::records::identities::ClusterRegions;
 use meridian_system::workload::{Claim, Lane, Workload, in_current_admission};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::runtime::Handle;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -28,10 +27,12 @@ use crate::exclusion::Exclusion;
 use crate::issuer_keys::IssuerKeys;
 use crate::key_ring::KeyRing;
 use crate::key_workers::KeyWorkers;
+use crate::node::start::{Stage, Start};
 use crate::refusal_rates::RefusalRates;
 
 mod backup_streams;
 mod config;
+pub(crate) mod start;
 
 pub use backup_streams::BackupStreams;
 
@@ -75,8 +76,7 @@ struct Inner {
     refusal_rates: RefusalRates,
     workload: Workload,
     backlog: Mutex<Backlog>,
-    /// Set once the node has tried to reach the other Regions after its start.
-    has_greeted: watch::Sender<bool>,
+    start: Start,
     /// Runtime of the node.
     runtime: Handle,
 }
@@ -103,7 +103,7 @@ pub struct Readiness {
     pub is_superseded: bool,
     /// The node or its Region has been removed from the cluster.
     pub is_removed: bool,
-    /// The node has tried to get the changes that other Regions made while it was down.
+    /// The node is no longer waiting for the revocations that other Regions made while it was down.
     pub has_greeted: bool,
     /// Clients would refuse the node's API certificate.
     pub has_expired_certificate: bool,
@@ -165,7 +165,7 @@ impl NodeContext {
             refusal_rates: RefusalRates::new(),
             workload: Workload::default(),
             backlog: Mutex::default(),
-            has_greeted: watch::Sender::new(false),
+            start: Start::new(),
             runtime: Handle::current(),
         }))
     }
@@ -281,7 +281,7 @@ impl NodeContext {
             can_record: self.0.trail.is_healthy(),
             is_superseded: self.0.group.successor().is_some(),
             is_removed: self.is_removed(),
-            has_greeted: *self.0.has_greeted.borrow(),
+            has_greeted: self.0.start.is_serving(),
             has_expired_certificate: self.0.group.own_report().facts.has_expired_api_certificate,
         }
     }
@@ -336,14 +336,18 @@ impl NodeContext {
         Some((witness, self.failover().is_ok_and(|failover| failover.blocker().is_none())))
     }
 
-    pub(crate) fn set_greeted(&self) {
-        self.0.has_greeted.send_replace(true);
+    pub(crate) fn start(&self) -> &Start {
+        &self.0.start
     }
 
     /// Waits until the node has tried to catch up with the other Regions after its start.
     pub(crate) async fn greeted(&self) {
-        let mut has_greeted = self.0.has_greeted.subscribe();
-        let _ = has_greeted.wait_for(|done| *done).await; // the sender lives as long as `self`
+        self.0.start.reached(Stage::Complete).await;
+    }
+
+    /// Returns whether clients have to wait, because other Regions may have revoked their access.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        !self.0.start.is_serving() && self.cluster_regions().regions.len() > 1
     }
 
     pub(crate) fn refusal_rates(&self) -> &RefusalRates {

@@ -63,6 +63,10 @@ pub struct LinkTiming {
     pub outbox_max: u64,
     /// Minimum time without an acknowledgement before an outbox is trimmed.
     pub stalled_after: Duration,
+    /// Maximum number of other messages that may precede the revocations and identities for which a
+    /// starting Region waits. If there are more, the outbox is trimmed. A resynchronization alone
+    /// keeps up to 750 there.
+    pub delaying_messages_max: u64,
     /// Interval between comparisons of the shared state with another Region.
     pub digest_every: Duration,
 }
@@ -79,6 +83,7 @@ impl Default for LinkTiming {
             transport_keys: TransportKeyLimits::default(),
             outbox_max: 100_000,
             stalled_after: Duration::from_mins(1),
+            delaying_messages_max: 2_000,
             digest_every: Duration::from_mins(1),
         }
     }

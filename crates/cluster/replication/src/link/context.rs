@@ -7,8 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 use meridian_model::{Clock, NodeId, NodeName, Region};
 use meridian_pki::tls::PeerTls;
 use meridian_pki::{Authority, Notary, RegionIdentity};
+use meridian_state::Op;
+use meridian_state::records::groups::GroupChange;
 use meridian_system::fault_gate::FaultGate;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -80,6 +82,8 @@ pub(crate) struct Link {
     /// The active session from that Region.
     pub(crate) active_session: SessionFence,
     pub(crate) leader_hint: LeaderHint,
+    /// The last leader of that Region that has said it is waiting for this link; 0 before that.
+    pub(crate) waiting_leader: watch::Sender<NodeId>,
     nodes: Mutex<KnownNodes>,
     /// Ends the pause before the next attempt to connect.
     pub(crate) wakeup: Notify,
@@ -118,6 +122,7 @@ impl Link {
             log: LinkLog::default(),
             active_session: SessionFence::default(),
             leader_hint: LeaderHint::default(),
+            waiting_leader: watch::Sender::new(NodeId(0)),
             nodes: Mutex::new(KnownNodes {
                 configured: nodes.addresses().to_vec(),
                 announced: None,
@@ -204,13 +209,34 @@ impl LinkContext {
         if let Some(announced) = &known.announced {
             learned.extend(state.peer_members_after(&link.peer, announced));
         }
-        let addresses = with_learned(&known.configured, &learned);
+        // This node's file may be older than that Region. The addresses that the Region reports
+        // are those of its own network, which may not be reachable from here.
+        let stored = state.peer_addresses(&link.peer).filter(|_| known.configured.is_empty());
+        let mut configured = known.configured.clone();
+        for (node, address) in stored.into_iter().flatten() {
+            configured.push(PeerAddress { node: NodeId(*node), address: address.clone() });
+        }
+        let addresses = with_learned(&configured, &learned);
         known.connected.take_if(|nodes| nodes.addresses() != addresses);
         let connect = || {
             let nodes = PeerNodes::new(&self.tls, &link.peer, &addresses);
             Arc::new(nodes.expect("only the name of a Region can be invalid, and it was accepted"))
         };
         Arc::clone(known.connected.get_or_insert_with(connect))
+    }
+
+    /// Returns the command that stores the configured addresses of a working link, if they are new.
+    pub(crate) fn new_addresses(&self, link: &Link) -> Option<Op> {
+        let state = self.local.state();
+        let mut configured = BTreeMap::new();
+        for PeerAddress { node, address } in &link.known_nodes().configured {
+            configured.insert(node.0, address.clone());
+        }
+        let is_working = link.status_watch.outgoing.borrow().connected && !configured.is_empty();
+        let is_new = state.peer_addresses(&link.peer) != Some(&configured);
+        let change = GroupChange::KeepAddresses(link.peer.clone(), configured);
+        let may_store = change.format() <= state.format() && state.is_region(&link.peer);
+        (is_working && is_new && may_store).then(|| change.into())
     }
 
     /// Returns the current links, ordered by the name of the Region.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{NodeName, Timestamp};
+use meridian_state::{Command, Op};
 use tonic::Status;
 
 use crate::link::context::{Link, LinkContext};
@@ -53,23 +54,58 @@ pub(crate) async fn handle_greeting(
     if request.cluster_id != site.cluster_id {
         return Err(Status::permission_denied("the node belongs to another cluster"));
     }
-    if let Some(introduction) = &request.introduction {
-        site.meet(link, introduction)
-            .map_err(|_| Status::invalid_argument("the introduction is not valid"))?;
-    }
+    let theirs = request.introduction.as_ref().map(|introduction| site.meet(link, introduction));
+    let theirs = theirs
+        .transpose()
+        .map_err(|_| Status::invalid_argument("the introduction is not valid"))?;
     link.wakeup.notify_one();
     let leads = site.is_leader()
         && !site.local.is_superseded()
         && site.local.read_barrier(site.timing.connect).await.is_ok();
+    let is_linked = theirs.is_some_and(|theirs| site.check_groups(&link.peer, &theirs).is_ok());
+    if leads && is_linked && request.is_catching_up {
+        link.waiting_leader.send_replace(peer.node);
+        put_access_first(site, link).await;
+    }
+
+    // An admission replaces the outbox. If it came between these two steps in the other order, the
+    // reply would show the new group as accepted, together with the former group's backlog.
+    let introduction = site.introduce(&link.peer);
     let state = site.local.state();
-    let reply = wire::GreetReply {
-        introduction: site.introduce(&link.peer),
+    let mut reply = wire::GreetReply {
+        introduction,
         leads,
         last_sent: state.cursor(&link.peer).last_sent,
         has_more_pages: state.resync(&link.peer).is_some(),
+        ..wire::GreetReply::default()
     };
+    if leads && is_linked {
+        let backlog = state.access_backlog(&link.peer);
+        reply.later_messages = backlog.later_messages;
+        reply.has_sent_access = !backlog.has_more;
+    }
+    if let Some(record) = state.identity_record() {
+        reply.identity_record =
+            postcard::to_stdvec(record).expect("postcard can encode a record").into();
+    }
     let passed = site.gate.pass(&site.name, peer).await;
     passed.map_err(|_| Status::unavailable("cut")).map(|()| reply)
+}
+
+/// Replaces a long backlog with a resynchronization, which begins with revocations and identities.
+/// The other Region serves no clients until it has those.
+async fn put_access_first(site: &LinkContext, link: &Link) {
+    let state = site.local.state();
+    let delaying_messages = state.access_backlog(&link.peer).delaying_messages;
+    if delaying_messages <= site.timing.delaying_messages_max {
+        return;
+    }
+    let to = link.peer.clone();
+    tracing::info!(%to, delaying_messages, "sending revocations and identities ahead of the keys");
+    let through = state.cursor(&to).last_sent;
+    let trim = Command { at: site.clock.now(), op: Op::TrimOutbox { to, through } };
+    // After a failure, the next greeting tries again.
+    drop(site.local.propose(trim).await);
 }
 
 /// Tells the node `peer` whether its Region is still in the cluster.

@@ -243,6 +243,7 @@ impl<'a> ReceiverSession<'a> {
         }
         let mut news = self.site.news_in(&self.theirs);
         news.extend(self.site.end_of_data_loss(self.link));
+        news.extend(self.site.new_addresses(self.link));
         for op in news {
             // After a failure, the next heartbeat finds the same news.
             let proposed = self.site.local.propose(Command { at: self.site.clock.now(), op });

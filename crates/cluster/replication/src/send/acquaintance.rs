@@ -61,7 +61,8 @@ async fn greet_all(site: &LinkContext, link: &Link) -> Vec<Result<wire::GreetRep
     let greet = async |node: &PeerNode| {
         site.gate.pass(&site.name, &node.name).await.map_err(|_| Status::unavailable("cut"))?;
         let cluster_id = site.cluster_id.clone();
-        let request = wire::GreetRequest { cluster_id, introduction: site.introduce(&link.peer) };
+        let introduction = site.introduce(&link.peer);
+        let request = wire::GreetRequest { cluster_id, introduction, is_catching_up: false };
         node.client().greet(request).await.map(tonic::Response::into_inner)
     };
     let in_time = async |node| {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use meridian_state::records::ownership::Record;
 
 use crate::link::context::{Link, LinkContext};
 use crate::link::dialer::PeerNode;
@@ -18,11 +19,20 @@ const TIME_MAX: Duration = Duration::from_millis(1_500);
 pub struct Greeting {
     /// Its group.
     pub introduced: Introduced,
-    /// The sequence number of its newest message for this Region; 0 if the two groups do not accept
-    /// each other.
+    /// What it has for this Region; `None` if the two groups do not accept each other.
+    pub backlog: Option<Backlog>,
+}
+
+/// The messages that another Region had for this one at the time of a greeting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// The sequence number of the newest message.
     pub last_sent: u64,
-    /// True if pages of a resynchronization will follow that message.
-    pub has_more_pages: bool,
+    /// The sequence number up to which this Region has to apply messages to have all revocations
+    /// and identities; `None` if a resynchronization has yet to send them.
+    pub last_about_access: Option<u64>,
+    /// The record of its identities. Only the identity home sends them unasked.
+    pub identities: Option<Record>,
 }
 
 /// Why a Region's leader didn't respond. If its nodes differ, the greatest value counts.
@@ -37,11 +47,12 @@ pub enum NoGreeting {
 pub(crate) async fn greet(
     site: &LinkContext,
     link: &Link,
+    is_catching_up: bool,
     is_wanted: impl Fn(&Greeting) -> bool + Send,
 ) -> Result<Greeting, NoGreeting> {
     let nodes = site.nodes_of(link);
     let mut replies: FuturesUnordered<_> =
-        nodes.all().iter().map(|node| greet_node(site, link, node)).collect();
+        nodes.all().iter().map(|node| greet_node(site, link, node, is_catching_up)).collect();
     let first = async move {
         let mut reason = NoGreeting::Refused;
         while let Some(reply) = replies.next().await {
@@ -60,10 +71,12 @@ async fn greet_node(
     site: &LinkContext,
     link: &Link,
     node: &PeerNode,
+    is_catching_up: bool,
 ) -> Result<Greeting, NoGreeting> {
     site.gate.pass(&site.name, &node.name).await.map_err(|_| NoGreeting::Refused)?;
     let cluster_id = site.cluster_id.clone();
-    let request = wire::GreetRequest { cluster_id, introduction: site.introduce(&link.peer) };
+    let introduction = site.introduce(&link.peer);
+    let request = wire::GreetRequest { cluster_id, introduction, is_catching_up };
     let reply = node.client().greet(request).await.map_err(|_| NoGreeting::Refused)?.into_inner();
     // A group has no name before its first leader has converted the state.
     let introduction = reply.introduction.as_ref().ok_or(NoGreeting::NotYet)?;
@@ -73,9 +86,15 @@ async fn greet_node(
     }
     link.leader_hint.set(Some(node.name.node));
     let is_linked = site.check_groups(&link.peer, &introduced).is_ok();
-    Ok(Greeting {
-        introduced,
-        last_sent: if is_linked { reply.last_sent } else { 0 },
-        has_more_pages: is_linked && reply.has_more_pages,
-    })
+    Ok(Greeting { introduced, backlog: is_linked.then(|| backlog_in(&reply)) })
+}
+
+fn backlog_in(reply: &wire::GreetReply) -> Backlog {
+    let is_complete = reply.has_sent_access || !reply.has_more_pages;
+    Backlog {
+        last_sent: reply.last_sent,
+        last_about_access: is_complete
+            .then_some(reply.last_sent.saturating_sub(reply.later_messages)),
+        identities: postcard::from_bytes(&reply.identity_record).ok(),
+    }
 }

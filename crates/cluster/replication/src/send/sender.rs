@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use meridian_model::NodeId;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::link::backoff::Backoff;
@@ -80,6 +82,7 @@ impl LinkTask<'_> {
         let mut hints_followed = 0_u32;
         // Other nodes may still name this node as the leader. Such hints are ignored.
         let mut failed_node = None;
+        let mut waiting_leader = link.waiting_leader.subscribe();
         loop {
             let nodes = site.nodes_of(link);
             let Some(peer) = nodes.choose(link.leader_hint.get(), attempt) else {
@@ -90,7 +93,14 @@ impl LinkTask<'_> {
             };
             attempt = attempt.wrapping_add(1);
             let node = &peer.name;
-            let ended = session::run(site, link, peer, self.term, &self.stop).await;
+            let ended = tokio::select! {
+                ended = session::run(site, link, peer, self.term, &self.stop) => ended,
+                // A silent node would hold up this link for as long as that Region waits for it.
+                leader = other_than(node.node, &mut waiting_leader) => {
+                    failed_node = None;
+                    SessionEnd::NotLeader(Some(leader))
+                }
+            };
             self.record_session_end(&ended);
             let at_once = match ended {
                 SessionEnd::Stopped => return,
@@ -152,6 +162,17 @@ impl LinkTask<'_> {
             status.in_flight = 0;
             status.problem = shown_problem(status.problem.take(), problem);
         });
+    }
+}
+
+/// Waits until a leader other than `node` says that its Region is waiting.
+async fn other_than(node: NodeId, waiting_leader: &mut watch::Receiver<NodeId>) -> NodeId {
+    loop {
+        waiting_leader.changed().await.expect("the link outlives its task");
+        let leader = *waiting_leader.borrow_and_update();
+        if leader != node {
+            return leader;
+        }
     }
 }
 

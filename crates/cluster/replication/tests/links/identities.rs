@@ -183,3 +183,37 @@ async fn create_alice_while_sealed(cluster: &Cluster) -> SecretBytes {
     assert!(state.identities().access_key(KEY).is_none(), "her key cannot be opened");
     secret
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn identities_overtake_a_long_backlog_for_a_region_that_is_catching_up() {
+    let mut plan = Plan::of(&[(EAST, 1), (WEST, 1), (EUROPE, 1)]);
+    plan.timing.delaying_messages_max = 20;
+    let cluster = plan.start().await;
+    for at in [EAST, WEST, EUROPE] {
+        set_regions(&cluster, at);
+    }
+    let (east, west) = (cluster.region(EAST), cluster.region(WEST));
+    let (key_id, _) = east.create_key();
+    east.reserve(key_id, WEST);
+    west.until_enabled(key_id).await;
+    create_alice(&cluster);
+    west.log.until("alice and her access key", knows_key).await;
+
+    // Greetings still arrive, but nothing comes back.
+    cluster.gate.cut.lock().push((region(EAST), region(WEST)));
+    for period_days in 90..130 {
+        east.log.commit(Op::EnableKeyRotation { key_id, period_days }).expect("enabled");
+    }
+    let trims = || east.log.state().link_health(&region(WEST)).trims;
+    west.replicator().ask_for_backlog(&region(EAST)).await;
+    assert_eq!(trims(), 0, "nothing about access is waiting behind those messages");
+
+    delete_alice(&cluster);
+    west.replicator().ask_for_backlog(&region(EAST)).await;
+    assert_eq!(trims(), 1);
+    assert!(east.log.state().access_backlog(&region(WEST)).delaying_messages < 5);
+
+    cluster.gate.heal();
+    west.log.until("the deletion", |state| state.identities().access_key(KEY).is_none()).await;
+    cluster.shutdown().await;
+}

@@ -77,7 +77,9 @@ impl Op {
             Self::KeyStore(command) if matches!(command.change, KeyStoreChange::SetPassword(_)) => {
                 NeedsApproval(Action::SetPin(command.id))
             }
-            Self::Groups(change) if matches!(**change, GroupChange::Resume(_)) => {
+            Self::Groups(change)
+                if matches!(**change, GroupChange::Resume(_) | GroupChange::ServeUnadmitted) =>
+            {
                 NeedsApproval(Action::Resume)
             }
             Self::Plan(change) if is_operators_choice(change) => NeedsApproval(Action::ChangePlan),

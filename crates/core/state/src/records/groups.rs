@@ -228,6 +228,10 @@ pub enum GroupChange {
     /// Like [`Self::Admit`], for an identity home whose data includes its messages to this Region
     /// up to this number. If no later one has arrived, the copy here need not be promoted first.
     AdmitHome(PeerGroup, Introduction, u64),
+    /// Lets this restored group serve clients before the other Regions have admitted it.
+    ServeUnadmitted,
+    /// Stores the addresses at which the leader's configuration reaches another Region.
+    KeepAddresses(Region, BTreeMap<u64, String>),
 }
 
 impl GroupChange {
@@ -247,7 +251,9 @@ impl GroupChange {
             | Self::LearnRegions(_)
             | Self::NoteDataLoss(..)
             | Self::ForgetDataLoss(_) => OWNERSHIP_FORMAT,
-            Self::AdmitHome(..) => CONVERTED_FORMAT,
+            Self::AdmitHome(..) | Self::ServeUnadmitted | Self::KeepAddresses(..) => {
+                CONVERTED_FORMAT
+            }
         }
     }
 }

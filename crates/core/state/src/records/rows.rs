@@ -3,7 +3,7 @@
 //! The types are made from the list of tables ([`crate::records::table_list`]). A value starts with
 //! the version of its encoding. The form of an id never changes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_crypto::{DomainKeyId, SessionKeyId, WrappedDomainKey};

@@ -42,6 +42,12 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
             let members = state.peer_members_after(region, addresses);
             draft.put(Row::PeerMembers(Arc::new(PeerMembers { region: region.clone(), members })));
         }
+        GroupChange::ServeUnadmitted => draft.changes.push(Change::Delete(RowId::RestoreHold)),
+        GroupChange::KeepAddresses(region, addresses) => {
+            if state.is_region(region) {
+                draft.put(Row::PeerAddresses(Arc::new((region.clone(), addresses.clone()))));
+            }
+        }
         GroupChange::LearnRegions(list) => draft.put(Row::RegionList(list.clone())),
         GroupChange::NoteDataLoss(peer, loss) => {
             if state.needs_data_loss_note(peer, *loss) {
@@ -119,6 +125,9 @@ pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
 pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) {
     forget(draft, region);
     forget_data_loss(draft, region);
+    if draft.state.peer_addresses(region).is_some() {
+        draft.changes.push(Change::Delete(RowId::PeerAddresses(region.clone())));
+    }
     if draft.state.format() >= OWNERSHIP_FORMAT {
         draft.put(Row::FormerRegion(region.clone()));
         draft.changes.push(Change::Delete(RowId::RegionList(region.clone())));

@@ -95,6 +95,10 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     if let Some(end) = plan.known_backups.filter(|end| state.has_overlooked(*end)) {
         draft.put(Row::KnownBackups(end));
     }
+    // The other Regions may have revoked access since the backup.
+    if !plan.peers.is_empty() {
+        draft.put(Row::RestoreHold(()));
+    }
     let complete_until = plan.complete_until;
     draft.put(Row::Restore(Restore { incarnation, complete_until, awaited: plan.peers }));
 }

@@ -307,6 +307,12 @@ impl RegionState {
         self.tables.peer_members.get(peer).map(|row| &row.members)
     }
 
+    /// Returns the configured addresses of `peer` that a leader has last used.
+    #[must_use]
+    pub fn peer_addresses(&self, peer: &Region) -> Option<&BTreeMap<u64, String>> {
+        self.tables.peer_addresses.get(peer).map(|row| &row.1)
+    }
+
     /// Returns the nodes of `peer` after it has reported these addresses.
     #[must_use]
     pub fn peer_members_after(

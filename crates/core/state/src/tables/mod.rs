@@ -2,6 +2,7 @@
 //!
 //! The only writes are commits of changes that [`crate::rules`] have decided.
 
+pub mod catching_up;
 mod credential_usage;
 mod grant_index;
 pub mod grants;

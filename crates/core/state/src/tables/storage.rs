@@ -3,7 +3,7 @@
 //!
 //! A snapshot consists of the rows of every table, so that no table can be missing in it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};

@@ -364,6 +364,10 @@ pub struct RecoveryStatus {
     /// True if the Region serves no clients, because the other Regions have removed it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
+    /// True if the Region serves no clients, because it is waiting for the other Regions'
+    /// revocations, or for its admission after a restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_catching_up: bool,
     /// The nodes that join as soon as they run without data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expected_nodes: Vec<u64>,

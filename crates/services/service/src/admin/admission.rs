@@ -107,7 +107,7 @@ impl Admin {
             groups.any(|theirs| theirs.peer.region == *region && theirs.facts.awaits_receiver)
         };
         let newer = || self.node.state().regions_with_newer_data(role, is_restored);
-        if greetings.iter().flatten().any(|greeting| greeting.last_sent > 0) {
+        if greetings.iter().flatten().any(|greeting| greeting.backlog.is_some()) {
             let mut applied = self.node.group().applied();
             let received =
                 async { while !newer().is_empty() && applied.changed().await.is_ok() {} };

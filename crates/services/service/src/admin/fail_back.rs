@@ -82,7 +82,7 @@ impl Admin {
 
     /// A role that is offered to a Region that is down has no owner until it returns.
     pub(super) async fn require_linked(&self, to: &Region) -> Result<(), Rejected> {
-        let greeting = self.links()?.greet(to, |greeting| greeting.last_sent > 0).await.ok();
+        let greeting = self.links()?.greet(to, |greeting| greeting.backlog.is_some()).await.ok();
         let here = &self.node.group().name().region;
         greeting.ok_or_else(|| {
             invalid(format!(

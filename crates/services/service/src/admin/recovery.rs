@@ -90,6 +90,7 @@ pub(super) fn recovery_status(state: &RegionState, node: &NodeContext) -> Recove
         recovery_key: state.recovery_recipient().map(|recipient| recipient.fingerprint.clone()),
         is_superseded: node.group().successor().is_some(),
         is_removed: node.exclusion().is_region_removed(),
+        is_catching_up: node.is_catching_up(),
         expected_nodes: state.expected_nodes().map(|(node, _)| *node).collect(),
         missing_changes: Listed {
             count: state.missing_changes().len(),

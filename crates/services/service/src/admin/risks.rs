@@ -73,6 +73,7 @@ pub(super) enum Kind {
     SuspendedAccounts,
     BlockedLinks,
     LinksDown,
+    NotCaughtUp,
     NoTakeover,
     OneNode,
     NoSpareNode,
@@ -94,7 +95,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 45] = [
+    pub(super) const ALL: [Self; 46] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
@@ -122,6 +123,7 @@ impl Kind {
         Self::SuspendedAccounts,
         Self::BlockedLinks,
         Self::LinksDown,
+        Self::NotCaughtUp,
         Self::NoTakeover,
         Self::OneNode,
         Self::NoSpareNode,
@@ -172,6 +174,7 @@ impl Kind {
             Self::SuspendedAccounts => "suspended_accounts",
             Self::BlockedLinks => "blocked_links",
             Self::LinksDown => "links_down",
+            Self::NotCaughtUp => "not_caught_up",
             Self::NoTakeover => "no_takeover",
             Self::OneNode => "one_node",
             Self::NoSpareNode => "no_spare_node",
@@ -227,6 +230,7 @@ impl Kind {
             Self::SuspendedAccounts => situation.found.suspended_accounts(),
             Self::BlockedLinks => situation.found.broken_exchange(),
             Self::LinksDown => situation.found.links_down(),
+            Self::NotCaughtUp => situation.found.not_caught_up(),
             Self::NoTakeover => situation.found.no_takeover(),
             Self::OneNode => (situation.voters() == 1).then(|| {
                 "the Region has only one node, so if its disk fails, you will have to restore from \
@@ -385,10 +389,19 @@ fn not_admitted(situation: &Situation<'_>) -> Option<String> {
         let cause = cause.replace(char::is_control, " ");
         format!(". That hasn't happened automatically, because {cause}")
     });
+    let (effect, alternative) = if situation.found.is_catching_up {
+        (
+            "requests are refused",
+            ". If a Region is down and you can't wait, run `meridian region resume`, which accepts \
+             access that was revoked there",
+        )
+    } else {
+        ("shared data may be outdated", "")
+    };
     (!regions.is_empty()).then(|| {
         format!(
-            "shared data may be outdated until {} {verb} admitted this Region{obstacle}; run \
-             `meridian region admit`",
+            "{effect} until {} {verb} admitted this Region{obstacle}; run `meridian region \
+             admit`{alternative}",
             regions.join(", ")
         )
     })

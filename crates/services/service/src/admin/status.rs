@@ -155,7 +155,10 @@ impl Admin {
         let mut links_down = self.observe_links();
         // These have risks of their own, which name the remedy.
         links_down.retain(|peer| !blocked_links.contains(peer) && !state.awaits(peer));
+        let behind = self.node.start().behind().into_iter().filter(|peer| !state.awaits(peer));
         Findings {
+            behind: behind.collect(),
+            is_catching_up: self.node.is_catching_up(),
             successor: self.node.group().successor(),
             is_restored: state.last_restore().is_some(),
             nodes_of_other_groups: self.node.group().nodes_of_other_groups(),

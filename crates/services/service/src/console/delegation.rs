@@ -39,7 +39,7 @@ impl ConsoleBackend {
             let Question::Authorize(action) = question else {
                 return Ok(Grant { account, session: None });
             };
-            self.node.require_in_service()?;
+            self.node.await_service(ErrorCode::ServiceUnavailable).await?;
             self.node.check_trail()?;
             self.node.admit_record(&context.caller, action.is_read_only)?;
             self.iam.await_first_use(&context.caller).await?;

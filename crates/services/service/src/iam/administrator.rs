@@ -14,15 +14,20 @@ use meridian_state::{IdentityChange, Op};
 use crate::changes::commit::Rejected;
 use crate::iam::Iam;
 use crate::iam::changes::unique_id;
+use crate::node::FirstAdministrator;
 
 impl Iam {
-    /// Creates the first administrator in the home Region, if the account never had a user.
-    pub(crate) async fn ensure_administrator(&self) -> Result<(), Rejected> {
-        let Some(first) = self.node.first_administrator() else { return Ok(()) };
+    /// Returns the first administrator if this is the home Region, and the account never had a user.
+    pub(crate) fn due_administrator(&self) -> Option<&FirstAdministrator> {
+        let first = self.node.first_administrator()?;
         let state = self.node.state();
-        if !state.owns_identities() || !state.lacks_administrator(first.account) {
-            return Ok(());
-        }
+        (state.owns_identities() && state.lacks_administrator(first.account)).then_some(first)
+    }
+
+    pub(crate) async fn create_administrator(
+        &self,
+        first: &FirstAdministrator,
+    ) -> Result<(), Rejected> {
         let secret = SecretBytes::copy_from(first.secret.expose().as_bytes());
         let (name, id) = (first.user.clone(), first.access_key_id.clone());
         let (user, policy, key) = self.new_administrator(first.account, name, id, &secret)?;

@@ -127,7 +127,7 @@ impl Iam {
         client_left: &CancellationToken,
     ) -> Result<ActionOutput, QueryError> {
         self.node.ring()?; // a sealed node refuses every request
-        self.node.require_in_service()?;
+        self.node.await_service(ErrorCode::ServiceUnavailable).await?;
         self.node.check_trail()?;
         self.node.admit_record(
             &context.caller,

@@ -36,6 +36,7 @@ impl Iam {
     /// reached.
     pub async fn authenticate_web_identity(&self, form: &Form) -> Result<Caller, QueryError> {
         self.node.ring()?; // a sealed node refuses every request
+        self.node.await_service(ErrorCode::ServiceUnavailable).await?;
         let StsRequest::AssumeRoleWithWebIdentity(request) = StsCall::read(form)?.request else {
             return Err(QueryError::from(&SignatureError::MissingAuthenticationToken));
         };

@@ -124,7 +124,7 @@ impl Monitoring {
         let _on_drop = client_left.clone().drop_guard();
         let task = self.node.detach(async move {
             service.node.ring()?; // a sealed node refuses every request
-            service.node.require_in_service()?;
+            service.node.await_service(ErrorCode::ServiceUnavailable).await?;
             service.node.check_trail()?;
             service.node.admit_record(&context.caller, call.operation.work != Work::Change)?;
             let stored = service.iam.await_first_use(&context.caller).await;

@@ -1,5 +1,6 @@
 //! Questions between the nodes of a Region: audit records, metrics, quotas and settings.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use futures::future::BoxFuture;
 use meridian_audit::search::Filter;
 use meridian_audit::witness::Report;
 use meridian_consensus::ForwardHandler;
-use meridian_model::{AccountId, NodeId, NodeName};
+use meridian_model::{AccountId, NodeId, NodeName, Region};
 use meridian_monitoring::metrics::Cursors;
 use meridian_monitoring::quotas::{Demand, Rate};
 use serde::de::DeserializeOwned;
@@ -49,6 +50,8 @@ pub(super) enum Question {
     Evaluated { account: AccountId, minutes: Range<u64> },
     /// The answer is a `Vec<(NodeId, GapPeriod)>` with the witnessed nodes other than these.
     FormerMembers(Vec<NodeId>),
+    /// Only a node that serves clients answers, with the Regions that it hasn't caught up with.
+    Serving,
 }
 
 /// Answers the questions of the other nodes.
@@ -114,6 +117,11 @@ impl Monitoring {
                 None
             }
             Question::Unused => None,
+            Question::Serving => {
+                let start = self.node.start();
+                let is_serving = start.is_serving() && self.node.is_fresh();
+                if is_serving { encoded(&start.behind()) } else { None }
+            }
             Question::Settings => encoded(&self.node.compared_settings()),
             Question::AcknowledgeGap(gap) => encoded(&self.acknowledge_own_gap(gap).await),
             Question::Witness(report) => {
@@ -144,6 +152,15 @@ impl Monitoring {
         within: Duration,
     ) -> Option<SettingDigests> {
         self.ask(node, Question::Settings, within).await
+    }
+
+    /// Returns the Regions that a member hasn't caught up with; `None` unless it serves clients.
+    pub(crate) async fn regions_missed_by(
+        &self,
+        node: NodeId,
+        within: Duration,
+    ) -> Option<BTreeSet<Region>> {
+        self.ask(node, Question::Serving, within).await
     }
 
     pub(super) fn node_count(&self) -> usize {

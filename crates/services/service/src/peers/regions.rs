@@ -98,9 +98,6 @@ impl AskHandler for Services {
                 return Ok(answer);
             }
             self.node.require_not_superseded().map_err(|_| CannotAnswer)?;
-            if let Some(answer) = self.console.answer_read(from, &question).await {
-                return Ok(answer);
-            }
             if let Some(answer) = self.authenticator.usage.answer(&question) {
                 return Ok(answer);
             }
@@ -109,6 +106,13 @@ impl AskHandler for Services {
             }
             let failover = self.node.failover().map_err(|_| CannotAnswer)?;
             if let Some(answer) = failover.answer(from, &question).await {
+                return Ok(answer);
+            }
+            // The remaining requests are those of clients, whose access may have been revoked.
+            if self.node.is_catching_up() {
+                return Err(CannotAnswer);
+            }
+            if let Some(answer) = self.console.answer_read(from, &question).await {
                 return Ok(answer);
             }
             Ok(self.kms.handle_region_request(from, &question).await)

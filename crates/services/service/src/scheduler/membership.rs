@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use meridian_replication::Membership;
 use meridian_system::pace::paced;
 
 use crate::exclusion::shows_removal;
@@ -70,10 +71,17 @@ impl Scheduler {
         let _ = self.node.blocking(&self.removal_file, |file| file.store(regions)).await;
     }
 
-    async fn check_region_membership(&self) {
+    pub(super) async fn check_region_membership(&self) {
         let Some(links) = self.node.replicator() else { return };
         let peers = links.peers();
-        let answers = join_all(peers.iter().map(|peer| links.membership_in(peer))).await;
+        let mut answers = join_all(peers.iter().map(|peer| links.membership_in(peer))).await;
+        // Being left out may be a mistake, which must not stop a working Region. But a new one has
+        // only the identities of its own files, which the cluster may have revoked long ago.
+        if self.node.state().is_new_region() && !self.node.configuration().is_for_all_nodes {
+            for answer in answers.iter_mut().filter(|answer| **answer == Membership::LeftOut) {
+                *answer = Membership::Removed;
+            }
+        }
         self.node.change_exclusion(|exclusion| exclusion.hear(peers.into_iter().zip(answers)));
     }
 

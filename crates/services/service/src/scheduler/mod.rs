@@ -5,8 +5,9 @@
 //! Only the leader proposes commands. It also proposes one when time has passed that the state must
 //! react to ([`Op::Tick`]).
 
+mod catching_up;
 mod divergence;
-mod greetings;
+mod first_administrator;
 mod immediate;
 pub(crate) mod last_copies;
 mod membership;
@@ -16,6 +17,7 @@ mod rotations;
 use futures::future::BoxFuture;
 use meridian_monitoring::Plan;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use meridian_model::{Region, ServiceError};
@@ -66,6 +68,8 @@ pub struct Scheduler {
     keys_are_due: Notify,
     /// Starts a round of automatic rotations.
     rotations_due: Notify,
+    /// Set once another Region has shown that the cluster is older than this new Region.
+    has_met_older_cluster: AtomicBool,
 }
 
 impl Scheduler {
@@ -89,6 +93,7 @@ impl Scheduler {
             wakeup: Notify::new(),
             keys_are_due: Notify::new(),
             rotations_due: Notify::new(),
+            has_met_older_cluster: AtomicBool::new(false),
         }
     }
 
@@ -104,7 +109,7 @@ impl Scheduler {
                 self.authenticator.usage.run_flush(),
                 self.authenticator.usage.run_exchange(),
                 self.kms.run_key_stores(),
-                self.greet_at_start(),
+                self.run_catch_up(),
                 self.follow_membership(),
                 self.admin.run_comparisons(),
                 self.run_failover(),
@@ -180,7 +185,7 @@ impl Scheduler {
         }
         self.ensure_signed_promotion_rule().await?;
         self.iam.ensure_session_key().await?;
-        self.iam.ensure_administrator().await?;
+        self.ensure_administrator().await?;
         // Before a new Region serves, because it needs the key to admit another one's restore.
         self.admin.adopt_recovery_key().await;
         // This comes first, because its rule takes a Region that tracks no KMS keys for a new one.

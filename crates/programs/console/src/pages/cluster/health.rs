@@ -207,6 +207,7 @@ impl Survey {
             Some(status) if status.leader.is_none() => (Tone::Bad, "No leader"),
             Some(status) if status.recovery.is_superseded => (Tone::Bad, "Superseded"),
             Some(status) if status.recovery.is_removed => (Tone::Bad, "Removed"),
+            Some(status) if status.recovery.is_catching_up => (Tone::Bad, "Catching up"),
             Some(_) if self.is_cut_off(&seen.region) => (Tone::Bad, "Cut off"),
             Some(_) if self.dots(seen).iter().any(|dot| dot.tone != Tone::Good) => {
                 (Tone::Warn, "Degraded")

@@ -209,6 +209,10 @@ fn loss(survey: &Survey, seen: &Seen) -> Option<Problem> {
             let cause = "The other Regions have removed it from the cluster.".to_owned();
             (format!("{region} isn't serving requests."), cause)
         }
+        (Ok(known), None) if known.value.recovery.is_catching_up => {
+            let cause = "It is waiting for the other Regions' revocations.".to_owned();
+            (format!("{region} isn't serving requests."), cause)
+        }
         (Ok(_), None) if survey.is_cut_off(region) => {
             (format!("{region} is cut off from the other Regions."), String::new())
         }

@@ -35,6 +35,10 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) awaits_sets_from: Vec<Region>,
     /// Why this Region, which was restored, hasn't been admitted automatically.
     pub(in crate::admin) admission_obstacle: Option<String>,
+    /// The Regions whose revocations haven't arrived since this one started.
+    pub(in crate::admin) behind: Vec<Region>,
+    /// True while this Region refuses clients because of that.
+    pub(in crate::admin) is_catching_up: bool,
     /// A Region that disagrees about the identity home.
     pub(in crate::admin) home_dispute: Option<Region>,
     /// True if the two have copies without a common history.
@@ -300,6 +304,22 @@ impl Findings {
             format!(
                 "multi-Region keys and revocations won't be exchanged with {} until you repair the \
                  link",
+                regions.join(", ")
+            )
+        })
+    }
+
+    pub(super) fn not_caught_up(&self) -> Option<String> {
+        let regions: Vec<&str> = self.behind.iter().map(Region::as_str).collect();
+        let effect = if self.is_catching_up {
+            "so it isn't serving requests yet"
+        } else {
+            "so it may allow access that was revoked there. Make sure that the link connects"
+        };
+        let is_stopped = self.successor.is_some() || self.exclusion.is_region_removed();
+        (!regions.is_empty() && !is_stopped).then(|| {
+            format!(
+                "this Region hasn't caught up with {} since it started, {effect}",
                 regions.join(", ")
             )
         })

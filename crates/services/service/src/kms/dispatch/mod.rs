@@ -139,10 +139,10 @@ impl Kms {
         audit_context: &mut AuditContext,
     ) -> Result<Executed, ServiceError> {
         self.node.ring()?; // a sealed node refuses every request
-        self.node.require_in_service()?;
+        let code = stale_error_code(request.operation());
+        self.node.await_service(code).await?;
         self.node.check_trail()?;
         service_calls::check_operation(&context.caller, request.operation())?;
-        let code = stale_error_code(request.operation());
         self.authenticator.usage.await_first_use(&context.caller, code).await?;
         if self.needs_managed_key(context, request) {
             self.change_keys(context, request, audit_context).await?;

@@ -459,6 +459,10 @@ fn cipher_of<A: UsesMaterial>(
         CiphertextHeader::parse(blob.as_slice()).map_err(|_| ServiceError::invalid_ciphertext())?;
     if key.state.material(header.key_id, header.material_id).is_none() {
         access.lacks_version = true;
+        // The ciphertext may be valid, and clients don't retry one that was called invalid.
+        if key.state.may_lack_material(header.key_id) {
+            return Err(ServiceError::material_not_received(key.allowed.key()));
+        }
         return Err(missing_material(&key.record, key.allowed.key(), header.material_id));
     }
     key.ring.cipher_version(&key.allowed, &key.state, &key.record, header.material_id)
