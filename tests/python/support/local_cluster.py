@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import pathlib
 import random
 import re
@@ -55,6 +56,17 @@ def is_ready_at(host, port):
             return connection.getresponse().status == 200
         except OSError:
             return False
+
+
+def is_waiting_at(host: str, port: int) -> bool:
+    """Whether the node there has its Region's data, but is waiting for the other Regions."""
+    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=5)) as connection:
+        try:
+            connection.request("GET", "/readyz")
+            [node] = json.load(connection.getresponse())["regions"][0]["nodes"]
+        except (OSError, ValueError):
+            return False
+    return bool(node["fresh"] and not node["greeted"])
 
 
 def await_later_second() -> None:

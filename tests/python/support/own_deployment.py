@@ -18,7 +18,7 @@ from botocore.client import BaseClient
 
 import aws_clients
 from exit_codes import accepted_codes
-from local_cluster import free_ports, is_ready_at
+from local_cluster import free_ports, is_ready_at, is_waiting_at
 from processes import await_start, binary, kill, spawn, wait_until
 
 CONVERTED_FORMAT = 16
@@ -150,9 +150,31 @@ class OwnDeployment:
         self.await_ready(1)
 
     def await_ready(self, node: int = 1) -> None:
-        log = self.folder / "nodes.log"
-        await_start(self.processes[node], lambda: is_ready_at(f"127.0.9.{node}", self.port), log)
-        eventually(self.kms(node).list_keys)
+        """Waits until the node serves clients, or only an operator can make it."""
+
+        def is_ready() -> bool:
+            return is_ready_at(f"127.0.9.{node}", self.port)
+
+        def has_started() -> bool:
+            return is_ready() or self.needs_admission(node)
+
+        await_start(self.processes[node], has_started, self.folder / "nodes.log")
+        if is_ready():
+            eventually(self.kms(node).list_keys)
+
+    def needs_admission(self, node: int = 1) -> bool:
+        """Whether the Region was restored, and refuses clients until an operator acts."""
+        if not is_waiting_at(f"127.0.9.{node}", self.port):
+            return False
+        risks = run("status", f"--region={self.region}", self.socket(node)).stdout
+        return "requests are refused until" in risks and "take a few seconds" not in risks
+
+    def serve_unadmitted(self, *nodes: int) -> None:
+        """Starts a restored Region, and lets it serve before its admission."""
+        self.start(*nodes)
+        self.command("region", "resume", "--yes", node=nodes[0])
+        for node in nodes:
+            self.await_ready(node)
 
     def await_output(self, text: str, node: int = 1) -> None:
         wait_until(lambda: text in run("status", f"--region={self.region}", self.socket(node)).stdout, text)
