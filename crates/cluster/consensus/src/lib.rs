@@ -11,8 +11,8 @@
 //!
 //! | layer | contents |
 //! |---|---|
-//! | `group` | the Raft group: start, proposals, reads, forwarding, membership |
-//! | `clock`, `transport` | uptime and [`freshness`]; listeners and calls of peers |
+//! | `group` | the Raft group: start, proposals, reads, revocations, forwarding, membership |
+//! | `clock`, `transport` | uptime, [`freshness`] and leases; listeners and calls of peers |
 //! | `proto`, `timing` | generated messages, time limits |
 //!
 //! Using a [`Group`] requires no types of openraft, rustls or tonic's generated code.

@@ -17,6 +17,8 @@ pub struct Timing {
     /// Time after which every follower has become a candidate, and for which a leader accepts
     /// proposals without a confirmation by a quorum.
     pub election_max: Duration,
+    /// The age up to which this node serves from its own state. Revocations wait that long for it.
+    pub max_staleness: Duration,
     /// Timeout of a proposal. After it, the outcome of the command is unknown.
     pub propose: Duration,
     /// Timeout for sending entries to a peer.
@@ -44,6 +46,7 @@ impl Default for Timing {
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_millis(500),
             election_max: Duration::from_millis(700),
+            max_staleness: Duration::from_secs(1),
             propose: Duration::from_secs(5),
             append: Duration::from_secs(2),
             snapshot: Duration::from_mins(1),

@@ -76,8 +76,8 @@ impl Freshness {
         known.waiting.push_back((as_of, index));
     }
 
-    /// Returns the maximum age of the state at index `applied`, or `None` if it is unknown.
-    pub(crate) fn age(&self, applied: u64) -> Option<Duration> {
+    /// Returns the last moment at which the state at index `applied` is known to have been current.
+    pub(crate) fn as_of(&self, applied: u64) -> Option<Instant> {
         let mut known = self.lock();
         let mut newest = known.fresh_as_of;
         known.waiting.retain(|(as_of, index)| {
@@ -88,12 +88,18 @@ impl Freshness {
             !reached
         });
         known.fresh_as_of = newest;
-        newest.map(|as_of| as_of.elapsed())
+        newest
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
         self.known.lock()
     }
+}
+
+/// Returns a random number that identifies this run of the process.
+pub(crate) fn new_run() -> u64 {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
 #[cfg(test)]
@@ -102,9 +108,15 @@ mod tests {
 
     const UPTIME: Duration = Duration::from_hours(1);
 
+    impl Freshness {
+        fn age(&self, applied: u64) -> Option<Duration> {
+            self.as_of(applied).map(|as_of| as_of.elapsed())
+        }
+    }
+
     fn standing(age: Duration, applied: u64) -> Standing {
         let quorum_age_micros = u64::try_from(age.as_micros()).unwrap();
-        Standing { quorum_age_micros, applied, echo_age_micros: 0 }
+        Standing { quorum_age_micros, applied, ..Standing::default() }
     }
 
     #[tokio::test(start_paused = true)]

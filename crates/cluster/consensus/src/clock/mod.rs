@@ -1,4 +1,5 @@
-//! Time: suspensions of the machine, and the age of the applied state.
+//! Time: suspensions of the machine, the age of the applied state, and leases.
 
 pub mod freshness;
+pub(crate) mod leases;
 pub(crate) mod uptime;

@@ -150,6 +150,7 @@ pub(crate) async fn confirmation(core: &Core) -> Result<(Vote, Confirmation), Un
         vote: counts.then(|| wire::vote_out(&vote)),
         is_rejoining: false,
         checksum: core.storage.reader().checksums().newest().map(wire::checksum_out),
+        progress: Some(core.own_progress()),
     };
     Ok((vote, confirmation))
 }
@@ -199,7 +200,9 @@ async fn request_read_index(core: &Core) -> Index {
     let call = client.read_index(confirmation);
     match core.peers.call(&peer.name, core.timing.read_index, call).await {
         Ok(reply) => {
-            core.freshness.add_confirmation(sent_at, reply.index);
+            if !reply.is_no_lease {
+                core.freshness.add_confirmation(sent_at, reply.index);
+            }
             Ok(reply.index)
         }
         Err(CallError::Timeout(_)) => Err(Unavailable::Timeout),

@@ -24,10 +24,10 @@ use crate::group::heartbeats::Responses;
 use crate::group::leader_watch::LeaderWatch;
 use crate::group::rejoin::Rejoining;
 use crate::group::reports::{NodeReport, Reports, loss_text};
-use crate::proto::{self, Standing};
+use crate::group::revocations::Revocations;
+use crate::proto;
 use crate::timing::Timing;
 use crate::transport::peers::{CallError, Peer, Peers};
-use crate::transport::wire;
 
 /// The Raft engine with the types of this project.
 pub(crate) type Engine = Raft<TypeConfig, StateMachine>;
@@ -44,6 +44,7 @@ pub(crate) struct Core {
     /// Answers the questions of other members.
     pub(crate) questions: parking_lot::RwLock<Option<std::sync::Arc<dyn ForwardHandler>>>,
     pub(crate) freshness: Freshness,
+    pub(crate) revocations: Revocations,
     pub(crate) clock: RegionClock,
     pub(crate) reports: Reports,
     pub(crate) memory: AcknowledgedEntries,
@@ -69,10 +70,12 @@ impl Core {
         if self.has_diverged() {
             return None;
         }
-        if let Some((confirmed, _)) = self.last_confirmation() {
-            return Some(confirmed.elapsed());
-        }
-        self.freshness.age(self.applied())
+        let as_of = match self.last_confirmation() {
+            Some((confirmed, _)) => confirmed,
+            None => self.freshness.as_of(self.applied())?,
+        };
+        // The other nodes count the time for which this machine was suspended.
+        Some(self.suspensions.age(as_of))
     }
 
     /// Returns the running engine, or `None` while the group is being started.
@@ -83,18 +86,6 @@ impl Core {
     /// Returns the index of the last applied entry.
     pub(crate) fn applied(&self) -> u64 {
         *self.storage.reader().applied().borrow()
-    }
-
-    /// Returns what a leader sends to its followers for [`crate::clock::freshness`]. `None` if this
-    /// node does not lead, or has not yet applied an entry of its own term: until then it may not
-    /// have applied all entries that earlier leaders acknowledged.
-    pub(crate) fn standing(&self, echo_age: Duration) -> Option<Standing> {
-        let (confirmed, applied) = self.last_confirmation()?;
-        Some(Standing {
-            quorum_age_micros: wire::micros_out(self.suspensions.age(confirmed)),
-            applied,
-            echo_age_micros: wire::micros_out(echo_age),
-        })
     }
 
     /// Waits until this node, if it leads, has applied all entries of earlier leaders.
@@ -109,7 +100,8 @@ impl Core {
     }
 
     /// Returns the last moment for which a quorum has confirmed this leader, and its applied index.
-    /// `None` in the same cases as [`Core::standing`].
+    /// `None` if this node does not lead, or has not yet applied an entry of its own term: until
+    /// then it may not have applied all entries that earlier leaders acknowledged.
     pub(crate) fn last_confirmation(&self) -> Option<(Instant, u64)> {
         let metrics = self.engine()?.metrics();
         let confirmed = {
@@ -123,8 +115,10 @@ impl Core {
             }
             let configs = metrics.membership_config.membership().get_joint_config();
             let alone = configs.len() == 1 && configs[0].len() == 1;
+            // Read before the age, so that a pause in between makes the confirmation look older.
+            let now = Instant::now();
             let age = if alone { Duration::ZERO } else { metrics.last_quorum_acked?.elapsed() };
-            Instant::now().checked_sub(age)?
+            now.checked_sub(age)?
         };
         // The applied index is read after the confirmation, so it includes all entries that this
         // leader had acknowledged by then.

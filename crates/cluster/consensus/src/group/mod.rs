@@ -24,6 +24,7 @@ mod questions;
 pub(crate) mod raft_service;
 pub(crate) mod rejoin;
 pub(crate) mod reports;
+pub(crate) mod revocations;
 mod role;
 pub(crate) mod shared_requests;
 pub(crate) mod snapshots;
@@ -62,7 +63,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::status::{GroupStatus, MemberStatus};
 pub use self::transfer::TransferError;
-use crate::clock::freshness::Freshness;
+use crate::clock::freshness::{Freshness, new_run};
 use crate::clock::uptime::Suspensions;
 use crate::group::acknowledgements::AcknowledgedEntries;
 use crate::group::barrier::{Barrier, Unavailable};
@@ -77,6 +78,7 @@ use crate::group::network::Network;
 use crate::group::raft_service::RaftService;
 use crate::group::rejoin::Rejoining;
 use crate::group::reports::{NodeFacts, Reports};
+use crate::group::revocations::Revocations;
 use crate::proto::raft_server::RaftServer;
 use crate::timing::Timing;
 use crate::transport::group_name::OwnGroup;
@@ -181,6 +183,7 @@ impl Group {
         let core = Arc::new(Core {
             questions: RwLock::default(),
             members: config.members.clone(),
+            revocations: Revocations::new(config.timing.max_staleness),
             timing: config.timing,
             peers: Peers::new(
                 config.transport,
@@ -571,12 +574,6 @@ fn until<F: Future>(stop: &CancellationToken, task: F) -> impl Future<Output = (
 
 async fn sync_when_idle(core: Arc<Core>) {
     core.storage.sync_when_idle(core.timing.heartbeat).await;
-}
-
-/// Returns a random number that identifies this run of the process.
-fn new_run() -> u64 {
-    use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use openraft::storage::Snapshot;
 use tonic::Code;
 
 use crate::group::core::Core;
+use crate::group::revocations::ask_for_progress;
 use crate::group::snapshots;
 use crate::proto;
 use crate::transport::peers::{CallError, Peer};
@@ -94,7 +95,7 @@ impl PeerClient {
         // The standing must be read after the echo: see [`crate::clock::freshness`].
         let (echo, arrived) = peer.echo().unzip();
         message.echo = echo;
-        message.standing = self.core.standing(arrived.map_or(Duration::ZERO, |at| at.elapsed()));
+        message.standing = arrived.and_then(|at| self.core.standing_for(peer.name.node, at));
         message.unanswered_micros = Some(wire::micros_out(unanswered));
         message.acknowledged = self.core.memory.acknowledged_by(peer.name.node);
         message.checksum = self.core.checksum_for(peer.name.node).map(wire::checksum_out);
@@ -102,6 +103,7 @@ impl PeerClient {
             message.standing.is_some().then(|| self.core.clock.now().as_millis());
         let mut client = peer.control();
         let sent_at = self.core.clock.uptime();
+        let applied_before = self.core.applied();
         let has_entries = !request.entries.is_empty();
         if has_entries {
             self.core.responses.set_syncing(peer.name.node, true);
@@ -112,6 +114,11 @@ impl PeerClient {
             self.core.responses.set_syncing(peer.name.node, false);
         }
         let reply = reply?;
+        // Stored before the echo, so that no lease is given before its length is known.
+        if let Some(progress) = reply.progress {
+            self.core.on_progress(peer.name.node, progress, applied_before);
+            ask_for_progress(&self.core, peer.name.node);
+        }
         peer.store_echo(reply.clock);
         self.core.peers.group.met.add_reported(reply.met);
         let report =

@@ -169,6 +169,7 @@ impl RaftService {
         let response = engine.append_entries(append).await.map_err(stopped)?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.core.freshness.on_leader_message(message.echo, message.standing);
+            self.core.hear_standing(message.standing);
             let written = self.core.freshness.written_after(message.echo);
             if let Some((time, read_after)) = message.region_time_ms.zip(written) {
                 self.core.clock.follow_leader(Timestamp::from_millis(time), read_after);
@@ -279,7 +280,16 @@ impl Raft for RaftService {
             clock: Some(self.core.freshness.reading(self.core.clock.uptime())),
             met: self.core.peers.group.met.to_wire(),
             report: Some(self.core.report().to_wire(self.core.clock.own_time())),
+            progress: Some(self.core.own_progress()),
         }))
+    }
+
+    async fn await_applied(
+        &self,
+        request: Request<proto::AwaitAppliedRequest>,
+    ) -> Reply<proto::Progress> {
+        self.authenticate_member(&request)?;
+        Ok(wire::response(self.core.progress_after(request.get_ref().index).await))
     }
 
     async fn ask(&self, request: Request<proto::Question>) -> Reply<proto::Answer> {
@@ -376,13 +386,18 @@ impl Raft for RaftService {
             return Err(Status::failed_precondition("the two nodes have different states"));
         }
         let vote = wire::vote_in(request.get_ref().vote).ok().filter(|_| is_trusted);
+        if let Some(progress) = request.get_ref().progress {
+            // This node didn't ask, so only the lengths count.
+            self.core.on_progress(from.node, progress, 0);
+        }
+        let is_no_lease = !self.core.renew_for_read(from.node);
         let index = if request.get_ref().is_rejoining {
             self.barrier.index_for_rejoining(&self.core).await
         } else {
             self.barrier.index_for(&self.core, from.node, vote).await
         };
         match index {
-            Ok(index) => Ok(wire::response(proto::ReadIndexReply { index })),
+            Ok(index) => Ok(wire::response(proto::ReadIndexReply { index, is_no_lease })),
             Err(error @ (Unavailable::NoLeader | Unavailable::NoQuorum)) => {
                 Err(Status::failed_precondition(error.to_string()))
             }

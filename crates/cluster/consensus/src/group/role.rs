@@ -35,6 +35,7 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine, sender: watch::Sender<L
             };
             (leadership, patience)
         };
+        core.observe_role();
         sender.send_if_modified(|known| std::mem::replace(known, leadership) != leadership);
         let timer = async {
             if leadership.is_leader {

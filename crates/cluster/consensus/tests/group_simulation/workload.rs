@@ -1,5 +1,5 @@
 //! The clients of each node. They create, describe, disable and read keys, and record every call in
-//! the ledger.
+//! the ledger. No node may be able to use a key once DisableKey has been acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, ProposeEr
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_ledger::{ABSENT, Change, Outcome, Read, Span};
 use meridian_model::{
-    Clock as _, KeyId, KeyMaterialId, KeySpec, KeyUsageType, NodeName, OriginType,
+    Clock as _, KeyId, KeyMaterialId, KeySpec, KeyState, KeyUsageType, NodeName, OriginType,
 };
 use meridian_state::records::command::{CreateKey, NewMaterial};
 use meridian_state::{Command, Op, RegionState};
@@ -33,11 +33,13 @@ pub(crate) struct Keys {
     numbers: std::ops::Range<u64>,
     /// Those whose creation was acknowledged.
     created: Vec<u64>,
+    /// Those for which DisableKey was acknowledged. No client enables a key again.
+    disabled: Vec<u64>,
 }
 
 impl Keys {
     pub(crate) fn starting_at(first: u64) -> Self {
-        Self { numbers: first..first, created: Vec::new() }
+        Self { numbers: first..first, created: Vec::new(), disabled: Vec::new() }
     }
 
     fn all(&self) -> Vec<u64> {
@@ -52,6 +54,7 @@ impl Keys {
 /// Sends requests to one node for as long as it runs.
 pub(crate) async fn run(machine: Arc<Machine>, process: Arc<Process>) {
     process.group.set_forward_handler(Arc::new(Leader(Arc::downgrade(&process))));
+    tokio::spawn(watch_disabled_keys(Arc::clone(&machine.shared), process.group.clone()));
     loop {
         sleep(machine.shared.millis_below(300)).await;
         machine.wait_until_resumed().await;
@@ -67,13 +70,35 @@ pub(crate) async fn run(machine: Arc<Machine>, process: Arc<Process>) {
     }
 }
 
+/// Reports a violation if this node would encrypt with a key that has been disabled.
+async fn watch_disabled_keys(shared: Arc<Shared>, group: Group) {
+    loop {
+        sleep(TICK * 4).await;
+        // The clocks of two hosts differ by up to one step.
+        if group.freshness().is_none_or(|age| age + TICK * 2 > STALENESS_MAX) {
+            continue;
+        }
+        let state = group.state();
+        let is_enabled =
+            |key: &u64| state.key(key_id(*key)).is_some_and(|it| it.state == KeyState::Enabled);
+        let usable = shared.keys.lock().disabled.iter().copied().find(is_enabled);
+        if let Some(key) = usable {
+            shared.violate(&format!("{} can use the disabled key {key}", group.name()));
+            return;
+        }
+    }
+}
+
 async fn call(shared: Arc<Shared>, group: Group) {
     let recent = shared.keys.lock().recent();
     match (shared.below(8), shared.pick(&recent)) {
         (0 | 1, _) | (_, None) => create_key(&shared, &group).await,
         (2, Some(key)) => {
             let op = Op::DisableKey(key_id(key));
-            change(&shared, &group, state_of(key), "Disabled".to_owned(), op).await;
+            let outcome = change(&shared, &group, state_of(key), "Disabled".to_owned(), op).await;
+            if outcome == Outcome::Acknowledged {
+                shared.keys.lock().disabled.push(key);
+            }
         }
         (3 | 4, Some(key)) => {
             let description = format!("\"{:?}\"", shared.now());
@@ -154,7 +179,12 @@ impl ForwardHandler for Leader {
     fn handle<'a>(&'a self, _: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
         Box::pin(async move {
             let group = self.0.upgrade().unwrap().group.clone();
-            let outcome = match group.propose(&Command::decode(&body).unwrap()).await {
+            let command = Command::decode(&body).unwrap();
+            let outcome = match group.propose(&command).await {
+                Ok(committed) if committed.outcome.is_ok() && command.op.can_revoke() => {
+                    let in_force = group.await_in_force(committed.log_index).await;
+                    in_force.map_or(Outcome::Unknown, |()| Outcome::Acknowledged)
+                }
                 Ok(committed) if committed.outcome.is_ok() => Outcome::Acknowledged,
                 Ok(_)
                 | Err(

@@ -14,6 +14,7 @@ pub mod identities;
 pub mod identity_changes;
 pub mod identity_messages;
 pub mod identity_transfers;
+mod in_force;
 pub mod key_sets;
 pub mod key_stores;
 pub mod keys;

@@ -1,0 +1,319 @@
+//! A leader's record of how long each node can serve without hearing from it.
+//!
+//! A node serves from its own state while that is at most `max_staleness` old (see
+//! [`super::freshness`]). Each message that tells it the age is therefore a *lease*. This module
+//! only keeps the books, and `group::revocations` sends the messages.
+//!
+//! Always true: a renewal is recorded before the index that it requires is read. So after the
+//! leader has applied an entry, every lease that doesn't require this entry is either recorded
+//! here, or was given before this node began to lead.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use meridian_model::NodeId;
+use tokio::time::Instant;
+
+/// Another machine's clock may run slower than this one's by one part in this many.
+const DRIFT_DIVISOR: u32 = 1_000;
+
+/// What a node knows about its own role and the group.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    /// The term, if this node leads.
+    pub(crate) leading_term: Option<u64>,
+    /// The index of the entry that names the members. It is 0 until they have changed.
+    pub(crate) members_index: u64,
+    /// The other members, including learners.
+    pub(crate) others: Vec<NodeId>,
+}
+
+/// What a node has reported about its lease.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Progress {
+    pub(crate) applied: u64,
+    /// Its own `max_staleness`.
+    pub(crate) length: Duration,
+    /// The longest lease in the group, according to its last leader.
+    pub(crate) longest: Duration,
+}
+
+/// The leases that must end before an entry is in force on every node.
+#[derive(Debug)]
+pub(crate) struct Outstanding {
+    /// The expiry of each node's lease. It ends earlier if the node applies the entry.
+    pub(crate) of_nodes: Vec<(NodeId, Instant)>,
+    /// The expiry of any lease that an earlier leader gave to a node that has been removed since.
+    pub(crate) of_former_members: Option<Instant>,
+}
+
+/// The leases of one group.
+#[derive(Debug)]
+pub(crate) struct Leases {
+    own_length: Duration,
+    /// The longest lease in the group according to the last leader, which may be this node.
+    longest: Duration,
+    /// The longest lease that an earlier leader may have given.
+    inherited: Duration,
+    leading_term: Option<u64>,
+    /// No other leader has renewed a lease after this moment, unless it is a later leader.
+    began_at: Instant,
+    members_index: u64,
+    members_changed_at: Option<Instant>,
+    holders: BTreeMap<NodeId, Holder>,
+}
+
+#[derive(Debug, Default)]
+struct Holder {
+    /// `None` until the node reports it in this term. Version 0.4.0 reports nothing.
+    length: Option<Duration>,
+    renewed_at: Option<Instant>,
+    applied: u64,
+    /// The newest entry that a caller has waited for.
+    wanted: u64,
+    /// An entry that the node has yet to confirm, and since when.
+    overdue: Option<(u64, Instant)>,
+    is_being_asked: bool,
+}
+
+impl Leases {
+    pub(crate) fn new(own_length: Duration) -> Self {
+        Self {
+            own_length,
+            longest: own_length,
+            inherited: own_length,
+            leading_term: None,
+            began_at: Instant::now(),
+            members_index: 0,
+            members_changed_at: None,
+            holders: BTreeMap::new(),
+        }
+    }
+
+    /// Follows the role and the members. Must precede every renewal and every wait.
+    pub(crate) fn observe(&mut self, view: &View) {
+        if view.members_index != self.members_index {
+            self.members_index = view.members_index;
+            self.members_changed_at = Some(Instant::now());
+        }
+        if view.leading_term.is_some() && view.leading_term == self.leading_term {
+            return;
+        }
+
+        // A lease dates from a moment at which a majority followed its leader. That was before
+        // this node's election, so it's safe to assume that every node got one just now.
+        self.leading_term = view.leading_term;
+        self.began_at = Instant::now();
+        self.inherited = self.longest.max(self.own_length);
+        self.holders.retain(|node, _| view.others.contains(node));
+        for holder in self.holders.values_mut() {
+            holder.length = None;
+        }
+    }
+
+    /// Records that `node` gets a lease that counts from `asked_at`. Returns an earlier moment if
+    /// the lease must count from that instead.
+    ///
+    /// A lease isn't extended while its holder has yet to confirm an entry. A node that answers but
+    /// applies nothing would otherwise delay every revocation, not only the first.
+    pub(crate) fn renew(&mut self, node: NodeId, asked_at: Instant) -> Option<Instant> {
+        let holder = self.holders.entry(node).or_default();
+        // A node of version 0.4.0 never confirms, so a limit would keep it stale for good.
+        let overdue = holder.overdue.filter(|_| holder.length.is_some());
+        let limit = overdue.map(|(_, since)| since).filter(|since| *since < asked_at);
+        holder.renewed_at = holder.renewed_at.max(Some(limit.unwrap_or(asked_at)));
+        limit
+    }
+
+    /// Returns whether `node` has reported the length of its lease in this term.
+    pub(crate) fn knows_length_of(&self, node: NodeId) -> bool {
+        self.holders.get(&node).is_some_and(|holder| holder.length.is_some())
+    }
+
+    /// Stores a node's report.
+    pub(crate) fn on_progress(&mut self, node: NodeId, progress: Progress) {
+        self.inherited = self.inherited.max(progress.longest);
+        let holder = self.holders.entry(node).or_default();
+        holder.length = Some(progress.length);
+        holder.applied = holder.applied.max(progress.applied);
+        if holder.applied >= holder.wanted {
+            holder.overdue = None;
+        } else if holder.overdue.is_some_and(|(index, _)| holder.applied >= index) {
+            holder.overdue = Some((holder.wanted, Instant::now()));
+        }
+    }
+
+    /// Returns the longest lease among this leader and `others`. The followers keep it for the next
+    /// leader, which can't ask a node that doesn't answer.
+    pub(crate) fn announce_longest(&mut self, others: &[NodeId]) -> Duration {
+        let lengths = others.iter().map(|node| self.length_of(*node));
+        self.longest = lengths.fold(self.own_length, Duration::max);
+        self.longest
+    }
+
+    /// Stores what the leader has announced.
+    pub(crate) const fn hear_longest(&mut self, longest: Duration) {
+        self.longest = longest;
+    }
+
+    /// Returns this node's own report.
+    pub(crate) const fn own_progress(&self, applied: u64) -> Progress {
+        Progress { applied, length: self.own_length, longest: self.longest }
+    }
+
+    /// Requires every node to apply `index`, which this node has applied. Returns the leases under
+    /// which a node may still serve without it.
+    pub(crate) fn require(&mut self, index: u64, others: &[NodeId]) -> Outstanding {
+        let now = Instant::now();
+        for node in others {
+            self.holders.entry(*node).or_default();
+        }
+        // The holders include nodes that this leader has removed.
+        let mut of_nodes = Vec::new();
+        for (node, holder) in &mut self.holders {
+            if holder.applied >= index {
+                continue;
+            }
+            holder.wanted = holder.wanted.max(index);
+            holder.overdue.get_or_insert((index, now));
+            let renewed_at = holder.renewed_at.map_or(self.began_at, |at| at.max(self.began_at));
+            let expires_at = expiry(renewed_at, holder.length.unwrap_or(self.inherited));
+            if now < expires_at {
+                of_nodes.push((*node, expires_at));
+            }
+        }
+
+        // A leader renews nothing for a node whose removal is in its log. The second length allows
+        // for renewals that were under way.
+        let may_have_former_members = self.members_changed_at.is_some_and(|changed_at| {
+            self.began_at.saturating_duration_since(changed_at) < self.inherited.saturating_mul(2)
+        });
+        let of_former_members = Some(expiry(self.began_at, self.inherited))
+            .filter(|expires_at| may_have_former_members && now < *expires_at);
+        Outstanding { of_nodes, of_former_members }
+    }
+
+    /// Returns whether `node` has confirmed that it has applied `index`.
+    pub(crate) fn has_applied(&self, node: NodeId, index: u64) -> bool {
+        self.holders.get(&node).is_some_and(|holder| holder.applied >= index)
+    }
+
+    /// Returns the index about which to ask `node`, unless there is none or a question is open.
+    pub(crate) fn begin_question(&mut self, node: NodeId) -> Option<u64> {
+        let holder = self.holders.get_mut(&node)?;
+        if holder.is_being_asked || holder.applied >= holder.wanted {
+            return None;
+        }
+        holder.is_being_asked = true;
+        Some(holder.wanted)
+    }
+
+    /// Notes that the question to `node` was answered, or has failed.
+    pub(crate) fn end_question(&mut self, node: NodeId) {
+        if let Some(holder) = self.holders.get_mut(&node) {
+            holder.is_being_asked = false;
+        }
+    }
+
+    fn length_of(&self, node: NodeId) -> Duration {
+        self.holders.get(&node).and_then(|holder| holder.length).unwrap_or(self.inherited)
+    }
+}
+
+fn expiry(renewed_at: Instant, length: Duration) -> Instant {
+    renewed_at + length + length / DRIFT_DIVISOR
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const NODE: NodeId = NodeId(2);
+
+    fn view(leading_term: Option<u64>, members_index: u64) -> View {
+        View { leading_term, members_index, others: vec![NODE] }
+    }
+
+    fn progress(applied: u64, length: Duration) -> Progress {
+        Progress { applied, length, longest: length }
+    }
+
+    /// Returns the books of a node that has led for a minute.
+    async fn of_old_leader() -> Leases {
+        let mut leases = Leases::new(SECOND);
+        leases.observe(&view(Some(1), 0));
+        advance(Duration::from_mins(1)).await;
+        leases
+    }
+
+    fn wait_ms(leases: &mut Leases, index: u64, others: &[NodeId]) -> u128 {
+        let Outstanding { of_nodes, of_former_members } = leases.require(index, others);
+        let last = of_nodes.into_iter().map(|(_, at)| at).chain(of_former_members).max();
+        last.map_or(0, |at| (at - Instant::now()).as_millis())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_answers_but_applies_nothing_delays_only_the_first_revocation() {
+        let mut leases = of_old_leader().await;
+        leases.on_progress(NODE, progress(4, SECOND));
+        let began_at = Instant::now();
+        assert_eq!(leases.renew(NODE, began_at), None);
+        assert_eq!(wait_ms(&mut leases, 5, &[NODE]), 1001);
+        advance(SECOND * 2).await;
+        leases.on_progress(NODE, progress(4, SECOND));
+        assert_eq!(leases.renew(NODE, Instant::now()), Some(began_at));
+        assert_eq!(wait_ms(&mut leases, 6, &[NODE]), 0);
+
+        leases.on_progress(NODE, progress(6, SECOND));
+        assert_eq!(leases.renew(NODE, Instant::now()), None);
+        assert_eq!(wait_ms(&mut leases, 6, &[NODE]), 0);
+        assert_eq!(wait_ms(&mut leases, 7, &[NODE]), 1001);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_reports_nothing_keeps_its_lease_and_is_waited_for_each_time() {
+        let mut leases = of_old_leader().await;
+        for index in [5, 6] {
+            assert_eq!(leases.renew(NODE, Instant::now()), None);
+            assert_eq!(wait_ms(&mut leases, index, &[NODE]), 1001);
+            advance(SECOND * 2).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_removed_node_is_waited_for_as_long_as_its_own_lease_lasts() {
+        let mut leases = of_old_leader().await;
+        leases.on_progress(NODE, progress(4, SECOND * 3));
+        leases.renew(NODE, Instant::now());
+        leases.observe(&View { others: Vec::new(), ..view(Some(1), 5) });
+        assert_eq!(wait_ms(&mut leases, 6, &[]), 3003);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_leader_assumes_the_longest_lease_that_any_node_has_heard_of() {
+        let mut leases = of_old_leader().await;
+        leases.hear_longest(SECOND * 2);
+        leases.observe(&view(Some(2), 0));
+        assert_eq!(wait_ms(&mut leases, 5, &[NODE]), 2002);
+        leases.on_progress(NodeId(3), Progress { longest: SECOND * 4, ..progress(5, SECOND) });
+        assert_eq!(wait_ms(&mut leases, 5, &[NODE]), 4004);
+        assert_eq!(leases.announce_longest(&[NODE, NodeId(3)]), SECOND * 4);
+        leases.on_progress(NODE, progress(5, SECOND));
+        assert_eq!(leases.announce_longest(&[NODE, NodeId(3)]), SECOND);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_leader_waits_for_former_members_only_after_a_recent_change() {
+        for (since_change, expected_ms) in [(SECOND / 2, 1001), (SECOND * 3, 0)] {
+            let mut leases = Leases::new(SECOND);
+            leases.observe(&view(None, 4));
+            advance(since_change).await;
+            leases.observe(&view(Some(2), 4));
+            leases.on_progress(NODE, progress(5, SECOND));
+            assert_eq!(wait_ms(&mut leases, 5, &[NODE]), expected_ms);
+        }
+    }
+}
