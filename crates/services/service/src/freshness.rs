@@ -1,13 +1,18 @@
 //! Waiting until this node's state is recent enough for a request.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_identity::Caller;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::RegionState;
+use tokio::time::Instant;
 
 use crate::credentials::check_current;
 use crate::node::{NodeContext, read_deadline};
+
+/// How long a request that also works without a leader waits for one.
+const REFRESH_TIME: Duration = Duration::from_millis(300);
 
 impl NodeContext {
     /// Waits until this node has applied every command that is committed now.
@@ -30,6 +35,14 @@ impl NodeContext {
             self.catch_up_or(|| ServiceError::new(code, message)).await?;
         }
         Ok(self.state())
+    }
+
+    /// Lets a stale node catch up if its leader answers promptly. This is for signing in to the
+    /// console and for the status, which must also work in a Region without a leader.
+    pub(crate) async fn try_to_refresh(&self) {
+        if !self.may_use_state() {
+            let _without_leader = self.group().read_barrier(Instant::now() + REFRESH_TIME).await;
+        }
     }
 
     /// Waits for every acknowledged change, because one of them may undo a refusal. Returns false

@@ -50,18 +50,41 @@ pub(crate) fn depends_on_state(refusal: &ServiceError) -> bool {
     )
 }
 
+/// Returns whether this is how a revocation is refused if it has been made already, as when a
+/// client retries RevokeGrant after an unknown outcome. The client takes that for a success.
+const fn may_follow_a_revocation(refusal: &ServiceError) -> bool {
+    matches!(
+        refusal.code,
+        ErrorCode::NotFound
+            | ErrorCode::AlreadyExists
+            | ErrorCode::InvalidGrantId
+            | ErrorCode::KmsInvalidState
+            | ErrorCode::CustomKeyStoreNotFound
+            | ErrorCode::CustomKeyStoreInvalidState
+            | ErrorCode::IamNoSuchEntity
+    )
+}
+
 impl NodeContext {
     /// Proposes one command and waits until this node has applied it. If the command must survive
-    /// the loss of the Region, it also waits for a backup destination.
+    /// the loss of the Region, it also waits for a backup destination. If the command can take
+    /// access away, it also waits until no node can serve the old state.
     pub(crate) async fn commit(&self, op: Op) -> Result<Committed, Rejected> {
         let command = Command { at: self.now(), op };
         match self.group().propose(&command).await {
             Ok(committed) => {
-                let result = committed.outcome?;
-                if command.op.must_survive() {
-                    self.await_backup(committed.log_index).await?;
+                let meridian_consensus::Committed { log_index, outcome } = committed;
+                let must_survive = outcome.is_ok() && command.op.must_survive();
+                let can_revoke = command.op.can_revoke()
+                    && outcome.as_ref().err().is_none_or(may_follow_a_revocation);
+                if can_revoke && must_survive {
+                    tokio::try_join!(self.await_in_force(log_index), self.await_backup(log_index))?;
+                } else if can_revoke {
+                    self.await_in_force(log_index).await?;
+                } else if must_survive {
+                    self.await_backup(log_index).await?;
                 }
-                Ok(Committed { log_index: committed.log_index, result })
+                Ok(Committed { log_index, result: outcome? })
             }
             Err(ProposeError::NotLeader { .. }) => Err(Rejected::NotLeader),
             Err(ProposeError::TooLong { bytes }) => {
@@ -79,6 +102,12 @@ impl NodeContext {
                 Err(Rejected::Refused(ServiceError::outcome_unknown()))
             }
         }
+    }
+
+    /// Waits until no node of this Region can serve a state from before the entry `index`.
+    pub(crate) async fn await_in_force(&self, index: u64) -> Result<(), ServiceError> {
+        let in_force = Box::pin(self.group().await_in_force(index));
+        in_force.await.map_err(|_| ServiceError::outcome_unknown())
     }
 
     /// Adds a domain key if there is none, or if the newest one is a day old.
@@ -100,11 +129,18 @@ impl NodeContext {
         error: ServiceError,
         audit_context: AuditContext,
     ) -> LeaderReply {
-        if !depends_on_state(&error)
-            || self.group().read_barrier(read_deadline()).await.is_ok() && self.is_leader()
-        {
+        if !depends_on_state(&error) {
             return LeaderReply::Refused(error, audit_context);
         }
-        LeaderReply::NotLeader
+        if self.group().read_barrier(read_deadline()).await.is_err() || !self.is_leader() {
+            return LeaderReply::NotLeader;
+        }
+        // The earlier attempt may still be waiting, or its leader may have failed while it was.
+        if may_follow_a_revocation(&error)
+            && self.await_in_force(self.applied_index()).await.is_err()
+        {
+            return LeaderReply::NotLeader;
+        }
+        LeaderReply::Refused(error, audit_context)
     }
 }

@@ -198,7 +198,7 @@ impl Kms {
 
     /// Waits until every node knows of the disconnection or refuses all requests.
     async fn finish_disconnecting(&self, store: &KeyStoreRecord) -> Result<(), Rejected> {
-        tokio::time::sleep(self.node.config().max_staleness).await;
+        self.node.await_in_force(self.node.applied_index()).await?;
         self.node.commit(store.command(KeyStoreChange::Disconnected).into()).await?;
         tracing::info!(key_store = %store.id, "a key store is disconnected");
         Ok(())

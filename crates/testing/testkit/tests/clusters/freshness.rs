@@ -1,5 +1,4 @@
-//! A disabled key is refused on every node within `max_staleness`, even if nodes cannot reach each
-//! other.
+//! Once DisableKey has returned, no node uses the key, even if nodes cannot reach each other.
 
 use std::time::Duration;
 
@@ -9,8 +8,7 @@ use meridian_model::{
 };
 use meridian_service::OnStale;
 use meridian_testkit::waiting::{assert_refused, retry};
-use meridian_testkit::{Client, Cluster, WAIT_MAX};
-use tokio::time::Instant;
+use meridian_testkit::{Client, Cluster};
 
 /// A Region of three nodes with a key, and a follower that will be isolated.
 struct Scene {
@@ -42,15 +40,13 @@ impl Scene {
             .collect()
     }
 
-    /// Isolates the follower and disables the key on the other nodes. Returns the time of the
-    /// acknowledgement.
-    async fn disable_while_isolated(&self) -> Instant {
+    /// Isolates the follower and disables the key on the other nodes.
+    async fn disable_while_isolated(&self) {
         self.cluster.switchboard().isolate(&self.follower);
         let leader = self.cluster.await_leader_among(&self.others()).await;
         let request = DisableKeyRequest { key_id: self.key_id.clone() };
         let client = self.cluster.client_on(&leader);
         retry(|| client.call(request.clone())).await.expect("disabled by the other two");
-        Instant::now()
     }
 
     async fn use_on(&self, client: &Client) -> Result<(), ServiceError> {
@@ -60,31 +56,11 @@ impl Scene {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_cut_off_refuses_within_max_staleness() {
+async fn a_node_that_is_cut_off_refuses_a_disabled_key() {
     let scene = Scene::set(OnStale::Refuse).await;
     let client = scene.cluster.client_on(&scene.follower);
     scene.use_on(&client).await.expect("the follower serves");
-    let disabled = scene.disable_while_isolated().await;
-    // For `MAX_STALENESS` after the acknowledgement, both results are valid.
-    let served_last = loop {
-        let sent_at = Instant::now();
-        match scene.use_on(&client).await {
-            Ok(()) => {
-                assert!(
-                    sent_at < disabled + MAX_STALENESS,
-                    "served {:?} after",
-                    sent_at - disabled
-                );
-            }
-            Err(error) => {
-                assert_eq!(error.code, ErrorCode::DependencyTimeout, "{error}");
-                assert!(error.is_retryable());
-                break sent_at;
-            }
-        }
-        tokio::task::yield_now().await;
-    };
-    println!("refused {:?} after the key was disabled", served_last - disabled);
+    scene.disable_while_isolated().await;
     let mac = GenerateMacRequest {
         key_id: scene.key_id.clone(),
         message: SecretBlob::from(b"a message".to_vec()),
@@ -117,7 +93,7 @@ async fn a_node_that_is_cut_off_refuses_within_max_staleness() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disabled_key_is_refused_everywhere_within_max_staleness_of_its_acknowledgement() {
+async fn a_disabled_key_is_refused_everywhere_once_that_is_acknowledged() {
     let scene = Scene::set(OnStale::Refuse).await;
     let clients: Vec<_> = scene
         .cluster
@@ -129,27 +105,13 @@ async fn a_disabled_key_is_refused_everywhere_within_max_staleness_of_its_acknow
     // the Region.
     let slow = Duration::from_millis(30);
     scene.cluster.switchboard().delay(&scene.region, &scene.follower, slow, slow);
-    for round in 0..3 {
+    for _ in 0..3 {
         let request = DisableKeyRequest { key_id: scene.key_id.clone() };
         let leader =
             scene.cluster.client_on(&scene.cluster.await_leader_among(&scene.others()).await);
         leader.call(request).await.expect("disabled");
-        let disabled = Instant::now();
         for client in &clients {
-            loop {
-                let sent_at = Instant::now();
-                assert!(sent_at < disabled + WAIT_MAX, "neither served nor refused as disabled");
-                match scene.use_on(client).await {
-                    Ok(()) => assert!(
-                        sent_at < disabled + MAX_STALENESS,
-                        "round {round}: {:?}",
-                        sent_at - disabled
-                    ),
-                    Err(error) if error.code == ErrorCode::DependencyTimeout => {}
-                    refused => break assert_refused(refused, ErrorCode::Disabled),
-                }
-                tokio::task::yield_now().await;
-            }
+            assert_refused(retry(|| scene.use_on(client)).await, ErrorCode::Disabled);
         }
         leader.call(EnableKeyRequest { key_id: scene.key_id.clone() }).await.expect("enabled");
         scene.cluster.await_current(&scene.region).await;

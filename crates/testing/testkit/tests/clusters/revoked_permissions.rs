@@ -1,8 +1,7 @@
-//! A permission that was removed is invalid on all nodes of the Region within `max_staleness` after
-//! the acknowledgement, even if nodes cannot reach each other.
+//! A permission is invalid on all nodes of the Region once its removal has been acknowledged, even
+//! if nodes cannot reach each other.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use meridian_identity::Caller;
 use meridian_model::shapes::{
@@ -12,7 +11,6 @@ use meridian_model::{ErrorCode, GrantOperation, NodeName, Region, ServiceError};
 use meridian_testkit::identities::Identity;
 use meridian_testkit::waiting::retry;
 use meridian_testkit::{Client, Cluster, account};
-use tokio::time::Instant;
 
 /// The source of the permission to encrypt.
 #[derive(Clone, Copy, Debug)]
@@ -80,9 +78,8 @@ impl Scene {
             .collect()
     }
 
-    /// Removes the permission through the nodes that are not isolated. Returns the time of the
-    /// acknowledgement.
-    async fn revoke(&self, right: PermissionSource) -> Instant {
+    /// Removes the permission through the nodes that are not isolated.
+    async fn revoke(&self, right: PermissionSource) {
         let leader = self.cluster.await_leader_among(&self.others()).await;
         let owner = self.cluster.client_on(&leader);
         match right {
@@ -104,7 +101,6 @@ impl Scene {
                 retry(|| owner.call(request.clone())).await.expect("revoked");
             }
         }
-        Instant::now()
     }
 
     async fn use_on(&self, name: &NodeName) -> Result<(), ServiceError> {
@@ -132,15 +128,12 @@ async fn check(right: PermissionSource) {
     let scene = Scene::set(right).await;
     scene.use_on(&scene.follower).await.expect("Alice is allowed");
     scene.cluster.switchboard().isolate(&scene.follower);
-    let lost = scene.revoke(right).await;
+    scene.revoke(right).await;
     for name in scene.others() {
-        assert_eq!(
-            first_refusal(&scene, &name, lost).await.code,
-            refusal(right),
-            "{right:?}: the other nodes refuse"
-        );
+        let refused = scene.use_on(&name).await.expect_err("refused by the other nodes");
+        assert_eq!(refused.code, refusal(right), "{right:?}: {refused}");
     }
-    let refused = first_refusal(&scene, &scene.follower, lost).await;
+    let refused = scene.use_on(&scene.follower).await.expect_err("refused by the isolated node");
     assert_eq!(refused.code, ErrorCode::DependencyTimeout, "{right:?}: {refused}");
     scene.cluster.switchboard().heal();
     let refused = retry(|| scene.change()).await.expect_err("refused by the leader");
@@ -151,25 +144,6 @@ async fn check(right: PermissionSource) {
         retry(|| scene.use_on(&scene.follower)).await.expect_err("refused by the follower, too");
     assert_eq!(refused.code, refusal(right), "{right:?}: {refused}");
     scene.cluster.shutdown().await;
-}
-
-/// Uses the key on a node until it is refused. For `MAX_STALENESS` after the acknowledgement at
-/// `lost`, both results are valid.
-async fn first_refusal(scene: &Scene, name: &NodeName, lost: Instant) -> ServiceError {
-    loop {
-        let sent_at = Instant::now();
-        match scene.use_on(name).await {
-            Ok(()) => {
-                assert!(
-                    sent_at < lost + MAX_STALENESS,
-                    "{name}: served {:?} after",
-                    sent_at - lost
-                );
-            }
-            Err(error) => return error,
-        }
-        tokio::task::yield_now().await;
-    }
 }
 
 fn refusal(right: PermissionSource) -> ErrorCode {
@@ -205,9 +179,6 @@ async fn an_access_key_that_was_deleted() {
 async fn a_user_that_was_deleted() {
     check(PermissionSource::Existence).await;
 }
-
-/// The default of `max_staleness`, which the clusters of `testkit` use.
-const MAX_STALENESS: Duration = Duration::from_secs(1);
 
 const ALLOWS: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow",
     "Action":["kms:Encrypt","kms:DisableKey"],"Resource":"*"}]}"#;
