@@ -2,14 +2,12 @@
 
 import pytest
 
-from access_accounts import HOMES, Account
+from access_accounts import Account
 
 
 @pytest.fixture
 def home(client_for, account):
-    HOMES.append(Account(client_for, account))
-    yield HOMES[-1]
-    HOMES.pop()
+    return Account(client_for, account)
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import pytest
 
 from access_accounts import HIDDEN, ROOT, allow, denied, deny, encrypt, no_policy, permitted, policy
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 from processes import wait_until
 
 
@@ -292,7 +292,8 @@ def test_several_grants_allow_whichever_was_used_last_and_whichever_has_ended(ho
     for department in ("IT", "IT", "HR", "HR", "IT"):
         use(department)
     home.root.revoke_grant(KeyId=key["KeyId"], GrantId=grants["IT"])
-    refused_soon("AccessDeniedException", None, lambda: use("IT"))
+    with refused("AccessDeniedException"):
+        use("IT")
     use("HR")
     grant("IT")
     use("IT")

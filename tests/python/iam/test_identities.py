@@ -6,7 +6,7 @@ import uuid
 import botocore.exceptions
 import pytest
 
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 from local_cluster import REGIONS
 from processes import wait_until
 
@@ -145,14 +145,16 @@ def test_access_keys(iam, client_of, client_for, account):
         iam.create_access_key(UserName="alice")
 
     iam.update_access_key(UserName="alice", AccessKeyId=key["AccessKeyId"], Status="Inactive")
-    refused_soon("InvalidClientTokenId", None, sts.get_caller_identity)
+    with refused("InvalidClientTokenId"):
+        sts.get_caller_identity()
     iam.update_access_key(UserName="alice", AccessKeyId=key["AccessKeyId"], Status="Active")
     wait_until(lambda: succeeds(sts.get_caller_identity), "the access key to work again")
     with refused("DeleteConflict", "Cannot delete entity, must delete access keys first."):
         iam.delete_user(UserName="alice")
     for entry in iam.list_access_keys(UserName="alice")["AccessKeyMetadata"]:
         iam.delete_access_key(UserName="alice", AccessKeyId=entry["AccessKeyId"])
-    refused_soon("InvalidClientTokenId", None, sts.get_caller_identity)
+    with refused("InvalidClientTokenId"):
+        sts.get_caller_identity()
     with refused("NoSuchEntity", f"The Access Key with id {key['AccessKeyId']} cannot be found."):
         iam.delete_access_key(UserName="alice", AccessKeyId=key["AccessKeyId"])
     with refused("SignatureDoesNotMatch"):
@@ -357,12 +359,14 @@ def test_what_a_user_may_do_is_what_its_policies_say(iam, kms, client_of, accoun
     wait_until(lambda: succeeds(as_alice.list_keys), "the policy of the group to count")
     assert as_alice.encrypt(KeyId=key_id, Plaintext=b"a")["KeyId"].endswith(key_id)
     iam.put_user_policy(UserName="alice", PolicyName="d", PolicyDocument=policy("kms:Encrypt", effect="Deny"))
-    refused_soon("AccessDeniedException", None, lambda: as_alice.encrypt(KeyId=key_id, Plaintext=b"a"))
+    with refused("AccessDeniedException"):
+        as_alice.encrypt(KeyId=key_id, Plaintext=b"a")
     iam.delete_user_policy(UserName="alice", PolicyName="d")
     boundary = iam.create_policy(PolicyName="b", PolicyDocument=policy("kms:ListKeys"))["Policy"]["Arn"]
     iam.put_user_permissions_boundary(UserName="alice", PermissionsBoundary=boundary)
     assert iam.get_user(UserName="alice")["User"]["PermissionsBoundary"]["PermissionsBoundaryArn"] == boundary
-    refused_soon("AccessDeniedException", None, lambda: as_alice.encrypt(KeyId=key_id, Plaintext=b"a"))
+    with refused("AccessDeniedException"):
+        as_alice.encrypt(KeyId=key_id, Plaintext=b"a")
     iam.delete_user_permissions_boundary(UserName="alice")
     wait_until(lambda: succeeds(lambda: as_alice.encrypt(KeyId=key_id, Plaintext=b"a")), "the boundary to be gone")
 
@@ -388,7 +392,8 @@ def test_who_may_administer(iam, client_of, account):
         "iam:CreateUser", Condition={"StringEquals": {"iam:PermissionsBoundary": "arn:aws:iam::aws:policy/IAMFullAccess"}}
     )
     iam.put_user_policy(UserName="alice", PolicyName="own", PolicyDocument=only_with_boundary)
-    refused_soon("AccessDenied", None, as_alice.get_user)
+    with refused("AccessDenied"):
+        as_alice.get_user()
     with refused("AccessDenied"):
         as_alice.create_user(UserName="carol")
     as_alice.create_user(UserName="carol", PermissionsBoundary="arn:aws:iam::aws:policy/IAMFullAccess")

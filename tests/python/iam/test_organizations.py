@@ -9,7 +9,7 @@ import pytest
 import aws_clients
 from console_requests import call
 from key_store_support import fails
-from local_cluster import REGIONS, catch_up, wait_for_every_node
+from local_cluster import REGIONS, wait_for_every_node
 from operated_regions import User, allow, allow_account, new_key, policy
 from own_deployment import meridian
 from own_regions import error_of
@@ -24,16 +24,14 @@ def deny(action, resource="*", **members):
 
 
 class Operator:
-    """Changes accounts, and waits until every node of the first Region knows the change."""
+    """Changes accounts."""
 
-    def __init__(self, cluster, kms, folder):
+    def __init__(self, cluster, folder):
         self.place = "--socket=" + re.search(r"status --socket (\S+)", cluster.log_path.read_text())[1]
-        self.kms, self.folder = kms, folder
+        self.folder = folder
 
     def run(self, *arguments, fails=None):
-        output = meridian("account", *arguments, self.place, fails=fails)
-        catch_up(self.kms)
-        return output
+        return meridian("account", *arguments, self.place, fails=fails)
 
     def attach(self, account, name, *statements):
         file = self.folder / "policy.json"
@@ -46,10 +44,10 @@ class Operator:
 
 
 @pytest.fixture
-def operator(cluster, other, tmp_path, client_for, account, partner):
+def operator(cluster, tmp_path, client_for, account, partner):
     for used in (account, partner):  # the commands refuse an account that has nothing
         new_key(client_for(used))
-    return Operator(cluster, other, tmp_path)
+    return Operator(cluster, tmp_path)
 
 
 @pytest.fixture
@@ -136,7 +134,6 @@ def test_a_deny_limits_everyone_in_the_account(operator, client_for, kms, accoun
     for session in sessions:
         session_key = aws_clients.session_key(session["Credentials"])
         callers.append(aws_clients.client(kms.meta.endpoint_url, key=session_key))
-    catch_up(kms)
     assert all(encrypts(caller, key) for caller in callers)
 
     operator.attach(account, "no-encryption", deny("kms:Encrypt"))

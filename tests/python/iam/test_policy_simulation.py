@@ -8,7 +8,6 @@ import pytest
 from botocore.client import BaseClient
 
 from kms_checks import refused
-from local_cluster import catch_up
 from operated_regions import ClientFor, User, all_pages, allow, allow_account, new_key, policy
 from own_deployment import Json
 from processes import wait_until
@@ -150,7 +149,6 @@ def test_a_boundary_limits_and_a_given_one_replaces_it(
     user, key = User(client_for, account, "ann", allow("kms:*")), new_key(kms)
     boundary = iam.create_policy(PolicyName="b", PolicyDocument=policy(allow("kms:Decrypt")))
     iam.put_user_permissions_boundary(UserName="ann", PermissionsBoundary=boundary["Policy"]["Arn"])
-    catch_up(kms)
     actions = ["kms:Encrypt", "kms:Decrypt", "iam:GetUser"]
     for resource in ("*", key):
         results = of_principal(iam, user.arn, *actions, ResourceArns=[resource])
@@ -187,7 +185,6 @@ def test_decisions_about_stored_keys_are_those_of_real_requests(
         new_key(kms),
     ]
     kms.create_grant(KeyId=keys[-1], GranteePrincipal=bob.arn, Operations=["Encrypt"])
-    catch_up(kms)
     for user, expected in [
         (ann, [ALLOWED, IMPLICIT, EXPLICIT, ALLOWED, ALLOWED]),
         (bob, [IMPLICIT, ALLOWED, IMPLICIT, ALLOWED, ALLOWED]),

@@ -9,7 +9,7 @@ import pytest
 from test_identities import policy, succeeds, user_with_key
 
 import aws_clients
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 from local_cluster import REGIONS
 from processes import wait_until
 
@@ -73,9 +73,11 @@ def test_a_role_of_another_account(iam, alice, client_for, client_with, account)
         wait_until(lambda elsewhere=elsewhere: succeeds(elsewhere.get_caller_identity), f"the role in {region}")
 
     owner_iam.delete_role_policy(RoleName="user-of-keys", PolicyName="p")
-    refused_soon("AccessDeniedException", None, lambda: kms.decrypt(CiphertextBlob=blob))
+    with refused("AccessDeniedException"):
+        kms.decrypt(CiphertextBlob=blob)
     owner_iam.delete_role(RoleName="user-of-keys")
-    refused_soon("UnrecognizedClientException", None, lambda: kms.decrypt(CiphertextBlob=blob))
+    with refused("UnrecognizedClientException"):
+        kms.decrypt(CiphertextBlob=blob)
 
 
 def test_who_may_not_assume_a_role(iam, alice, client_for, account):
@@ -103,7 +105,8 @@ def test_who_may_not_assume_a_role(iam, alice, client_for, account):
         alice.assume_role(RoleArn=role, RoleSessionName="a b")
     iam.delete_user_policy(UserName="alice", PolicyName="assume")
     iam.update_assume_role_policy(RoleName="r", PolicyDocument=trust(account))
-    refused_soon("AccessDenied", None, lambda: alice.assume_role(RoleArn=role, RoleSessionName="me"))
+    with refused("AccessDenied"):
+        alice.assume_role(RoleArn=role, RoleSessionName="me")
 
 
 def test_an_external_id(iam, alice, account):
@@ -160,7 +163,8 @@ def test_session_tags_and_source_identity(iam, alice, client_with, kms, account)
     with refused("InvalidParameterValue"):
         assume(TransitiveTagKeys=["Project"])
     iam.update_assume_role_policy(RoleName="r", PolicyDocument=trust(account))
-    refused_soon("AccessDenied", None, lambda: assume(Tags=[{"Key": "Project", "Value": "alpha"}]))
+    with refused("AccessDenied"):
+        assume(Tags=[{"Key": "Project", "Value": "alpha"}])
     assert assume()["Credentials"]
 
 

@@ -5,7 +5,6 @@ import json
 import botocore.exceptions
 import pytest
 
-from local_cluster import catch_up
 
 EVERYTHING = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 #: Ways to allow `test` and refuse `prod`.
@@ -35,7 +34,6 @@ def guarded(client_for, account, kms):
         iam.create_user(UserName="ann", Tags=[{"Key": "Stage", "Value": "prod"}])
         iam.put_user_policy(UserName="ann", PolicyName="own", PolicyDocument=document)
         key = iam.create_access_key(UserName="ann")["AccessKey"]
-        catch_up(kms)
         secret = key["SecretAccessKey"]
         return lambda service: client_for(key["AccessKeyId"], service=service, secret=secret)
 

@@ -2,8 +2,7 @@
 
 import pytest
 
-from kms_checks import pages, refused, refused_soon
-from local_cluster import wait_for_every_node
+from kms_checks import pages, refused
 
 
 @pytest.fixture
@@ -120,12 +119,11 @@ def test_update(kms, key, second):
     assert entry["LastUpdatedDate"] > created
     assert entries(kms, KeyId=key["KeyId"]) == {}
 
-    wait_for_every_node(
-        lambda: kms.encrypt(KeyId="alias/TestKey", Plaintext=b"new")["KeyId"] == second["Arn"], "the new target", seconds=5
-    )
+    assert kms.encrypt(KeyId="alias/TestKey", Plaintext=b"new")["KeyId"] == second["Arn"]
     assert kms.decrypt(CiphertextBlob=old["CiphertextBlob"])["Plaintext"] == b"old"
     request = {"CiphertextBlob": old["CiphertextBlob"], "KeyId": "alias/TestKey"}
-    refused_soon("IncorrectKeyException", None, lambda: kms.decrypt(**request))
+    with refused("IncorrectKeyException"):
+        kms.decrypt(**request)
 
 
 def test_update_of_what_does_not_exist(kms, key, account):
@@ -140,7 +138,8 @@ def test_delete(kms, key, second):
     assert kms.describe_key(KeyId=key["KeyId"])["KeyMetadata"] == key
     with refused("NotFoundException"):
         kms.delete_alias(AliasName="alias/test-key")
-    refused_soon("NotFoundException", None, lambda: kms.encrypt(KeyId="alias/test-key", Plaintext=b"x"))
+    with refused("NotFoundException"):
+        kms.encrypt(KeyId="alias/test-key", Plaintext=b"x")
     kms.create_alias(AliasName="alias/test-key", TargetKeyId=second["KeyId"])
     assert entries(kms)["alias/test-key"]["TargetKeyId"] == second["KeyId"]
 

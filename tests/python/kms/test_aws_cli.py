@@ -6,7 +6,6 @@ import functools
 import pytest
 
 from aws_clients import cli
-from local_cluster import catch_up
 
 ACCOUNT = "111122223333"
 
@@ -36,7 +35,6 @@ def test_life_of_a_key(aws, kms, tmp_path):
 
     assert key_id in {entry["KeyId"] for entry in aws("kms", "list-keys")["Keys"]}
     assert aws("kms", "disable-key", "--key-id", key_id) is None
-    catch_up(kms)
     error = aws("kms", "encrypt", "--key-id", key_id, "--plaintext", "fileb://plain", fails=True)
     assert "DisabledException" in error and f"{key['Arn']} is disabled." in error
     scheduled = aws("kms", "schedule-key-deletion", "--key-id", key_id, "--pending-window-in-days", "10")

@@ -11,7 +11,6 @@ import pytest
 
 import aws_clients
 from kms_checks import refused
-from local_cluster import catch_up
 from own_deployment import deployed, eventually
 from processes import wait_until
 
@@ -190,7 +189,6 @@ def test_use_only_through_the_service(kms, through, account):
         }
     }
     kms.revoke_grant(KeyId=arn, GrantId=grant)
-    catch_up(kms)
 
     with denied(root, "Encrypt", arn):
         kms.encrypt(KeyId=arn, Plaintext=b"x")

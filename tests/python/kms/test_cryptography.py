@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 
 MATERIAL_ID = re.compile(r"[0-9a-f]{64}")
 CONTEXT = {"department": "10103.0", "aws:ebs:id": "vol-abcde12345abc1234", "ключ": "値"}
@@ -185,7 +185,8 @@ def test_dry_run_changes_and_tells_nothing(kms, key):
             call()
     kms.disable_key(KeyId=key["KeyId"])
     disabled = f"{key['Arn']} is disabled."
-    refused_soon("DisabledException", disabled, lambda: kms.encrypt(KeyId=key["KeyId"], Plaintext=b"x", DryRun=True))
+    with refused("DisabledException", disabled):
+        kms.encrypt(KeyId=key["KeyId"], Plaintext=b"x", DryRun=True)
 
 
 def test_algorithms_of_other_key_types_are_refused(kms, key):

@@ -4,7 +4,7 @@ import pytest
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 from openssl_command import OpenSsl
 
 POST_QUANTUM = ["ML_KEM_512", "ML_KEM_768", "ML_KEM_1024", "ML_DSA_44", "ML_DSA_65", "ML_DSA_87"]
@@ -91,4 +91,5 @@ def test_what_is_refused(kms, key):
             call(**{**request, "KeyPairSpec": "HMAC_256"})
     kms.disable_key(KeyId=key["KeyId"])
     for call in (kms.generate_data_key_pair, kms.generate_data_key_pair_without_plaintext):
-        refused_soon("DisabledException", f"{key['Arn']} is disabled.", lambda call=call: call(**request))
+        with refused("DisabledException", f"{key['Arn']} is disabled."):
+            call(**request)

@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 
 GRANTEE = "arn:aws:iam::{}:root"
 IT = {"Department": "IT"}
@@ -197,8 +197,8 @@ def test_what_is_revoked_is_gone_and_its_token_is_worth_nothing(kms, other, key,
     kms.revoke_grant(KeyId=key["KeyId"], GrantId=made["GrantId"])
     other.encrypt(KeyId=key["Arn"], Plaintext=b"x", GrantTokens=token)  # through the twin
     kms.revoke_grant(KeyId=key["Arn"], GrantId=twin["GrantId"])
-    refused_soon("AccessDeniedException", None,
-                 lambda: other.encrypt(KeyId=key["Arn"], Plaintext=b"x", GrantTokens=token))
+    with refused("AccessDeniedException"):
+        other.encrypt(KeyId=key["Arn"], Plaintext=b"x", GrantTokens=token)
     with refused("NotFoundException"):
         kms.revoke_grant(KeyId=key["Arn"], GrantId=made["GrantId"])
     with refused("InvalidGrantIdException"):

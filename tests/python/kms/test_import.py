@@ -32,7 +32,7 @@ from key_import import (
     wrap,
     wrap_by_openssl,
 )
-from kms_checks import key_state, refused, refused_soon, wait_for_state
+from kms_checks import key_state, refused, wait_for_state
 from openssl_command import OpenSsl
 from processes import wait_until
 
@@ -379,7 +379,8 @@ def test_material_that_expires(kms, key):
     assert (described["ExpirationModel"], described["ValidTo"]) == ("KEY_MATERIAL_EXPIRES", soon)
     assert (described["Origin"], described["Enabled"]) == ("EXTERNAL", False)
     pending = f"{key['Arn']} is pending import."
-    refused_soon("KMSInvalidStateException", pending, lambda: kms.decrypt(CiphertextBlob=blob))
+    with refused("KMSInvalidStateException", pending):
+        kms.decrypt(CiphertextBlob=blob)
 
 
 @pytest.mark.parametrize(
@@ -416,7 +417,8 @@ def test_deleting_material(kms, key):
     assert (key_state(kms, key["KeyId"]), metadata(kms, key["KeyId"])["Enabled"]) == ("PendingImport", False)
     assert "ExpirationModel" not in metadata(kms, key["KeyId"])
     pending = f"{key['Arn']} is pending import."
-    refused_soon("KMSInvalidStateException", pending, lambda: kms.decrypt(CiphertextBlob=blob))
+    with refused("KMSInvalidStateException", pending):
+        kms.decrypt(CiphertextBlob=blob)
     with refused("KMSInvalidStateException", pending):
         kms.enable_key(KeyId=key["KeyId"])
     kms.delete_imported_key_material(KeyId=key["Arn"], KeyMaterialId=material_id)  # no effect

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from key_import import new_material, parameters, wrap
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 from processes import wait_until
 
 WRAPPING = "RSA_AES_KEY_WRAP_SHA_256"
@@ -135,11 +135,8 @@ def test_operation_by_key_state(kms, unchanged, operation, state, cell):
         return
     code, words = REFUSALS[cell](state)
     before = subject.kms.describe_key(KeyId=subject.arn)["KeyMetadata"]
-    if operation in CRYPTOGRAPHY:
-        refused_soon(code, f"{subject.arn} {words}", call)
-    else:
-        with refused(code, f"{subject.arn} {words}"):
-            call()
+    with refused(code, f"{subject.arn} {words}"):
+        call()
     assert subject.kms.describe_key(KeyId=subject.arn)["KeyMetadata"] == before
 
 

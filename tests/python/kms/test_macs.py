@@ -2,7 +2,7 @@
 
 import pytest
 
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 
 MESSAGE = b"authenticated"
 LENGTHS = {"HMAC_224": 28, "HMAC_256": 32, "HMAC_384": 48, "HMAC_512": 64}
@@ -80,4 +80,5 @@ def test_a_disabled_key(kms, mac_key):
     tag = kms.generate_mac(**chosen)["Mac"]
     kms.disable_key(KeyId=chosen["KeyId"])
     for call in (lambda: kms.generate_mac(**chosen), lambda: kms.verify_mac(**chosen, Mac=tag)):
-        refused_soon("DisabledException", f"{chosen['KeyId']} is disabled.", call)
+        with refused("DisabledException", f"{chosen['KeyId']} is disabled."):
+            call()

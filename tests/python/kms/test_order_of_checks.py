@@ -12,7 +12,6 @@ import json
 import pytest
 
 import service_model as model
-from local_cluster import wait_for_every_node
 from raw_wire import JSON
 
 SYMMETRIC = {}
@@ -235,9 +234,6 @@ class Ladder:
     def refused_in_state(self, key, code, words):
         if self.operation == "UpdateAlias":
             self.fill(key)
-        request = self.request(key, dry_run=True)
-        # Every node knows within a second that a key was disabled.
-        wait_for_every_node(lambda: self.call(self.operation, request)[1].get("__type") == code, f"{code} of {self.operation}", 5)
         self.refused(key, code, words)
 
     def reaches_the_end(self, key):

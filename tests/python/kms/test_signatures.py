@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, paddin
 from test_key_specs import PKCS1, PSS, SPECS
 
 import ed25519ph
-from kms_checks import refused, refused_soon
+from kms_checks import refused
 from openssl_command import OpenSsl
 
 MESSAGE = b"signed by one, verified by the other"
@@ -320,7 +320,8 @@ def test_a_disabled_key_is_soon_forgotten_everywhere(kms):
     signature, der = signer.sign(algorithm), signer.public_der()
     kms.disable_key(KeyId=arn)
     for call in (lambda: signer.sign(algorithm), lambda: signer.verify(algorithm, signature)):
-        refused_soon("DisabledException", f"{arn} is disabled.", call)
+        with refused("DisabledException", f"{arn} is disabled."):
+            call()
     assert signer.public_der() == der
     serialization.load_der_public_key(der).verify(signature, MESSAGE, *cryptography_scheme(algorithm))
     kms.enable_key(KeyId=arn)

@@ -1,6 +1,7 @@
 """`meridian xks-proxy`, with a key store as its client, and with requests that botocore signs."""
 
 import base64
+import functools
 import http.client
 import json
 import ssl
@@ -14,8 +15,9 @@ from botocore.credentials import Credentials
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from key_store_support import INVALID_STATE, Json, Region, check_operations, client, fails
-from kms_checks import refused_soon
 from local_cluster import free_ports
+from own_regions import error_of
+from processes import wait_until
 from proxy_process import connected_store, hmac_key, key_in, running_proxy
 from scripted_proxy import CREDENTIAL, NEXT_CREDENTIAL, b64, encrypted
 from tls_files import certificate
@@ -92,7 +94,8 @@ def test_cached_keys_expire(region: Region, port: int) -> None:
     with running_proxy(region, port, "--key-cache-ms=200"):
         assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"hello"
         kms.disable_key(KeyId=external)
-        refused_soon(INVALID_STATE, None, lambda: kms.decrypt(CiphertextBlob=blob))
+        decrypt = functools.partial(kms.decrypt, CiphertextBlob=blob)
+        wait_until(lambda: error_of(decrypt) == INVALID_STATE, "the cached key to expire")
 
 
 def test_mutual_tls(region: Region, port: int) -> None:

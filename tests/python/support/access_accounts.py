@@ -7,10 +7,8 @@ import json
 import botocore.exceptions
 
 from kms_checks import refused
-from local_cluster import catch_up
 
 NUMBERS = itertools.count(1)
-HOMES = []
 ROOT = "arn:aws:iam::{}:root"
 
 
@@ -75,8 +73,7 @@ class User:
 
 @contextlib.contextmanager
 def denied(action, why=None):
-    """The call inside is denied, once every node knows what was changed before."""
-    catch_up(HOMES[-1].root)
+    """The call inside is denied."""
     with refused("AccessDeniedException") as caught:
         yield
     message = caught.value.response["Error"]["Message"]

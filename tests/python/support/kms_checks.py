@@ -6,7 +6,6 @@ import botocore.config
 import botocore.exceptions
 import pytest
 
-from local_cluster import wait_for_every_node
 from processes import wait_until
 
 
@@ -19,25 +18,6 @@ def refused(code, message=None):
     assert error["Code"] == code, error
     if message is not None:
         assert error["Message"] == message
-
-
-def refused_soon(code, message, call):
-    """As `refused`, for cryptography after a change that takes something away: every node knows of it within a second.
-
-    What a change gives, on the other hand, every node grants at once.
-    """
-
-    def is_refused():
-        try:
-            call()
-        except botocore.exceptions.ClientError as caught:
-            error = caught.response["Error"]
-            return error["Code"] == code and (message is None or error["Message"] == message)
-        return False
-
-    wait_for_every_node(is_refused, f"{code}: {message}", seconds=5)
-    with refused(code, message):
-        call()
 
 
 def key_state(kms, key_id):

@@ -31,13 +31,13 @@ ANSI = re.compile(r"\x1b\[[0-9;]*m")
 def wait_for_every_node(condition, what, seconds=30.0):
     """Waits until `condition`, which sends one request to a local cluster, is true on every node of the Region.
 
-    Cryptographic operations may use the state of a second ago, and requests go to the nodes in turn.
+    Requests go to the nodes in turn, and a rotation or another Region's change reaches them one by one.
     """
     wait_until(lambda: all(condition() for _ in range(NODES)), what, seconds)
 
 
 def catch_up(kms):
-    """Makes every node of the Region apply all acknowledged changes: a read does that on the node that answers it."""
+    """Makes every node apply the changes that don't wait for it, such as a new event rule or quota."""
     for _ in range(NODES):
         kms.list_keys(Limit=1)
 

@@ -9,7 +9,7 @@ use todc_utils::specifications::Specification;
 
 use crate::history::{Access, Action, History, Span};
 
-/// Time after which all nodes of a Region refuse a disabled key: the default of `max_staleness_ms`.
+/// Time for which a node that is cut off keeps serving: the default of `max_staleness_ms`.
 pub const MAX_STALENESS: Duration = Duration::from_secs(1);
 
 /// The value of a register before the first write.
@@ -75,7 +75,8 @@ fn revocations_hold(history: &History) -> Check {
     let mut violations = Vec::new();
     for (key_id, disabled) in &history.disabled {
         let last_use = history.uses.get(key_id).and_then(|uses| uses.iter().max());
-        if let Some(late) = last_use.filter(|used| **used > disabled.from + MAX_STALENESS) {
+        let in_force_at = disabled.from + history.revocation_delay;
+        if let Some(late) = last_use.filter(|used| **used > in_force_at) {
             violations.push(format!(
                 "{key_id}, disabled at {:?}, was still used at {late:?}",
                 disabled.from
@@ -284,8 +285,8 @@ mod tests {
             let uses = [(key_id.clone(), vec![at(4_000), at(used)])].into();
             History { uses, disabled: [(key_id, disabled)].into(), ..History::default() }
         };
-        assert_eq!(violations(&history(5_900, 7_000)), [] as [&str; 0], "a node may be that stale");
-        assert_eq!(violations(&history(6_100, 7_000)).len(), 1);
+        assert_eq!(violations(&history(4_999, 7_000)), [] as [&str; 0], "before the response");
+        assert_eq!(violations(&history(5_001, 7_000)).len(), 1);
         assert_eq!(revocations(&history(5_900, 7_000)), 1);
         assert_eq!(revocations(&history(5_900, 5_950)), 0, "too short for a check");
     }

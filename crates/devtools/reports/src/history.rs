@@ -58,6 +58,9 @@ pub struct History {
     /// The time from the response to DisableKey to the last use of the key that was tried, by key
     /// ID. These keys are never enabled again.
     pub disabled: BTreeMap<String, Span>,
+    /// How long after DisableKey a use is tolerated. Only a leader of version 0.4.0 needs any time.
+    #[serde(skip)]
+    pub revocation_delay: Duration,
     /// Ciphertexts that must stay decryptable.
     #[serde(skip)]
     pub messages: Vec<Message>,
