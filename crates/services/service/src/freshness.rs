@@ -6,7 +6,7 @@ use std::time::Duration;
 use meridian_identity::Caller;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::RegionState;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::credentials::check_current;
 use crate::node::start::Stage;
@@ -14,6 +14,8 @@ use crate::node::{NodeContext, read_deadline};
 
 /// Catching up usually takes less than this. If it doesn't, the client may want another Region.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
+/// How long a request that also works without a leader waits for one.
+const REFRESH_TIME: Duration = Duration::from_millis(300);
 
 impl NodeContext {
     /// Waits until this node has applied every command that is committed now.
@@ -36,6 +38,14 @@ impl NodeContext {
             self.catch_up_or(|| ServiceError::new(code, message)).await?;
         }
         Ok(self.state())
+    }
+
+    /// Lets a stale node catch up if its leader answers promptly. This is for signing in to the
+    /// console and for the status, which must also work in a Region without a leader.
+    pub(crate) async fn try_to_refresh(&self) {
+        if !self.may_use_state() {
+            let _without_leader = self.group().read_barrier(Instant::now() + REFRESH_TIME).await;
+        }
     }
 
     /// Waits for every acknowledged change, because one of them may undo a refusal. Returns false
