@@ -220,7 +220,10 @@ impl Scenario {
             cluster.await_ready(place).await?;
         }
         let duration = clients.now();
-        let (history, timeline) = clients.finish(&cluster, region).await?;
+        let (mut history, timeline) = clients.finish(&cluster, region).await?;
+        if is_upgrade {
+            history.revocation_delay = checks::MAX_STALENESS;
+        }
         let mut checks = checks::of_history(&history);
         checks.push(Check::new(
             "The checks of the scenario hold",

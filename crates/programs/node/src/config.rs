@@ -281,7 +281,7 @@ impl Default for RaftSection {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConsistencySection {
-    /// The longest that it can take for a revocation to take effect on every node.
+    /// How long a node serves without hearing from its leader, and so can delay a revocation.
     pub max_staleness_ms: u64,
     /// What a node does when it can't reach its leader.
     pub on_stale: OnStale,

@@ -121,7 +121,7 @@ impl Node {
                 Arc::new(Trail::open(trail_config.clone()).context("opening the audit trail")?);
             let config = GroupConfig {
                 members: setup.members,
-                timing: setup.timing,
+                timing: Timing { max_staleness: setup.service.max_staleness, ..setup.timing },
                 transport: Arc::new(setup.tls.clone()),
                 clock: setup.clock,
                 facts: NodeFacts {

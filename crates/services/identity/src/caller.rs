@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_crypto::SessionKeyId;
 use meridian_model::{AccountId, Partition, PolicyArn, Timestamp};
 use meridian_policy::StoredPolicy;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,9 @@ pub struct Caller {
     /// released nodes do not know it: a node that gets a forwarded request reads it from the token.
     #[serde(skip)]
     pub console: Option<ConsoleSession>,
+    /// The key that has sealed the caller's session token. Not encoded: each node finds it itself.
+    #[serde(skip)]
+    pub session_key: Option<SessionKeyId>,
 }
 
 /// A session of the console. It has exactly the permissions of the credentials that opened it.
@@ -43,6 +47,8 @@ pub struct Caller {
 pub struct ConsoleSession {
     /// The access key ID with which the console signs.
     pub id: String,
+    /// The time of the sign-in.
+    pub issued_at: Timestamp,
     /// The time at which the session ends at the latest.
     pub expires_at: Timestamp,
     /// True if CloudFormation uses the session for a stack.
@@ -231,6 +237,7 @@ impl Caller {
             session: None,
             service_call: None,
             console: None,
+            session_key: None,
         }
     }
 

@@ -76,6 +76,7 @@ impl Cluster {
             source: CallerSource::Iam,
             session: Some(self.session()),
             console: None,
+            session_key: None,
             service_call: None,
         };
         Identity { entity, caller: Arc::new(caller) }
@@ -189,6 +190,9 @@ impl Cluster {
         let committed = self.group(leader).propose(&command).await.expect("proposed");
         if let Err(refusal) = committed.outcome {
             panic!("a change of identities was refused: {refusal}");
+        }
+        if command.op.can_revoke() {
+            self.group(leader).await_in_force(committed.log_index).await.expect("running");
         }
     }
 

@@ -107,10 +107,12 @@ impl ConsoleBackend {
         match call.operation.name {
             DescribeCaller::NAME => {
                 decode::<DescribeCaller>(call)?;
+                self.node.try_to_refresh().await;
                 encode(&self.describe_caller(context).await?)
             }
             DescribeCluster::NAME => {
                 decode::<DescribeCluster>(call)?;
+                self.node.try_to_refresh().await;
                 self.allow_cluster(context)?;
                 self.status_for_console(None).await
             }

@@ -66,6 +66,9 @@ impl ConsoleBackend {
         read: &ReadInRegion,
     ) -> Result<Value, ServiceError> {
         check(read)?;
+        // The other Region may not know that the session has ended.
+        self.node.try_to_refresh().await;
+        self.node.confirm_caller(&context.caller).await?;
         let to = &read.region;
         let is_peer =
             self.node.cluster_regions().regions.contains(to) && to != self.node.state().region();

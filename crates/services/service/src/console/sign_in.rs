@@ -54,6 +54,7 @@ impl ConsoleBackend {
     ) -> BoxFuture<'a, Result<TemporaryCredentials, SignInError>> {
         Box::pin(async move {
             let SignIn { access_key_id, session_token, .. } = given;
+            self.node.try_to_refresh().await;
             let key = self
                 .authenticator
                 .look_up(|lookup| lookup.any_access_key(access_key_id, session_token));

@@ -6,6 +6,7 @@ use meridian_model::{AccountId, EntityName, ServiceError};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyStatus, RoleRecord, UserRecord};
 
+use crate::credentials::console;
 use crate::credentials::sessions::SessionHolder;
 
 /// Checks that the credentials of a caller are still valid in `state`. This state may be newer than
@@ -15,6 +16,9 @@ use crate::credentials::sessions::SessionHolder;
 /// Same as for a signature with an unknown access key. If the user was only renamed, the error is
 /// one after which clients retry.
 pub fn check_current(state: &RegionState, caller: &Caller) -> Result<(), ServiceError> {
+    if has_lost_session(state, caller) {
+        return Err(ServiceError::invalid_security_token());
+    }
     if caller.is_configured() || matches!(caller.kind, CallerKind::Service { .. }) {
         return Ok(());
     }
@@ -44,6 +48,15 @@ pub fn check_current(state: &RegionState, caller: &Caller) -> Result<(), Service
         return Err(ServiceError::caller_renamed());
     }
     Err(ServiceError::invalid_security_token())
+}
+
+/// A node that has missed the end of a session still accepts its token, and catches up only then.
+fn has_lost_session(state: &RegionState, caller: &Caller) -> bool {
+    let Some(session_key) = caller.session_key else { return false };
+    let (session, console) = (caller.session.as_ref(), caller.console.as_ref());
+    state.identities().session_key(session_key).is_none()
+        || session.is_some_and(|session| state.has_ended_session(session.issued_at))
+        || console.is_some_and(|session| console::has_ended(state, caller.account, session))
 }
 
 /// Returns the user, role or root user `arn` on whose behalf `service` calls; `None` if it does not
@@ -108,6 +121,7 @@ fn role_caller(
         session: None,
         service_call: None,
         console: None,
+        session_key: None,
     }
 }
 
@@ -148,6 +162,7 @@ pub(super) fn session_caller(
                 session: None,
                 service_call: None,
                 console: None,
+                session_key: None,
             }
         }
     };

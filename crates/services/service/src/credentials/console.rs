@@ -7,9 +7,11 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use meridian_aws_protocol::sigv4::SecretAccessKey;
+use meridian_crypto::SessionKeyId;
 use meridian_crypto::session_token::PAYLOAD_LEN_MAX;
 use meridian_identity::{AccessKey, Caller, ClaimedCredentials, ConsoleSession, CredentialFault};
-use meridian_model::{Region, ServiceError, Timestamp};
+use meridian_model::{AccountId, Region, ServiceError, Timestamp};
+use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Kind, sign_out_name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -88,34 +90,46 @@ impl Lookup<'_> {
         &self,
         token: &str,
     ) -> Result<(TemporaryCredentials, Arc<Caller>), CredentialFault> {
-        let (_, opened) = self.open_token(token)?;
+        let (session_key, opened) = self.open_token(token)?;
         let payload = Payload::decode(opened.expose());
         let payload = payload.filter(|it| it.region == *self.state.region());
         let payload = payload.ok_or(CredentialFault::Unrecognized)?;
-        let AccessKey { secret, caller } = self.console_key(&payload)?;
+        let AccessKey { secret, caller } = self.console_key(&payload, session_key)?;
         let expires_at = payload.issued_at.plus(DURATION);
         Ok((credentials(payload.id.to_owned(), secret, token.to_owned(), expires_at), caller))
     }
 
-    pub(super) fn console_key(&self, payload: &Payload<'_>) -> Result<AccessKey, CredentialFault> {
+    pub(super) fn console_key(
+        &self,
+        payload: &Payload<'_>,
+        session_key: SessionKeyId,
+    ) -> Result<AccessKey, CredentialFault> {
         let expires_at = payload.issued_at.plus(DURATION);
         if self.now >= expires_at {
             return Err(CredentialFault::Expired);
         }
         let is_future = payload.issued_at > self.now.plus(DURATION);
-        if is_future || self.state.has_ended_session(payload.issued_at) {
+        if is_future {
             return Err(CredentialFault::Unrecognized);
         }
         let source = self.caller_of(&payload.source, payload.id)?;
-        let name = sign_out_name(expires_at, payload.id);
-        if self.state.definition(source.account, Kind::SignOut, &name).is_some() {
+        let is_for_stack = matches!(payload.source, Source::Stack(_));
+        let console = ConsoleSession {
+            id: payload.id.to_owned(),
+            issued_at: payload.issued_at,
+            expires_at,
+            is_for_stack,
+        };
+        if has_ended(self.state, source.account, &console) {
             return Err(CredentialFault::Unrecognized);
         }
-        let is_for_stack = matches!(payload.source, Source::Stack(_));
-        let console = Some(ConsoleSession { id: payload.id.to_owned(), expires_at, is_for_stack });
         Ok(AccessKey {
             secret: payload.secret.into(),
-            caller: Arc::new(Caller { console, ..source }),
+            caller: Arc::new(Caller {
+                console: Some(console),
+                session_key: Some(session_key),
+                ..source
+            }),
         })
     }
 
@@ -152,6 +166,13 @@ impl Lookup<'_> {
         let is_personal = key.caller.service_call.is_none() && key.caller.console.is_none();
         is_personal.then_some(key).ok_or(CredentialFault::Unrecognized)
     }
+}
+
+/// Returns whether the session's user has signed out, or an operator has ended all sessions.
+pub(super) fn has_ended(state: &RegionState, account: AccountId, session: &ConsoleSession) -> bool {
+    let name = sign_out_name(session.expires_at, &session.id);
+    state.has_ended_session(session.issued_at)
+        || state.definition(account, Kind::SignOut, &name).is_some()
 }
 
 pub(crate) fn digest(secret: &SecretAccessKey) -> [u8; 32] {

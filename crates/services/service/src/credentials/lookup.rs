@@ -129,7 +129,9 @@ impl Lookup<'_> {
     fn read_any_token(&self, id: &str, token: &str) -> Result<AccessKey, CredentialFault> {
         let (session_key, opened) = self.open_token(token)?;
         match super::console::Payload::decode(opened.expose()) {
-            Some(session) => session.is_named(id).and_then(|()| self.console_key(&session)),
+            Some(session) => {
+                session.is_named(id).and_then(|()| self.console_key(&session, session_key))
+            }
             None => self.read_token(id, token, session_key, &opened),
         }
     }
@@ -167,7 +169,8 @@ impl Lookup<'_> {
         let holder = Holder::of(&payload.holder);
         let caller =
             session_caller(self.state, id, payload.account, payload.holder, payload.session);
-        let key = AccessKey { secret, caller: Arc::new(caller.ok_or(unrecognized)?) };
+        let caller = Caller { session_key: Some(session_key), ..caller.ok_or(unrecognized)? };
+        let key = AccessKey { secret, caller: Arc::new(caller) };
         self.cache.put(
             id,
             CredentialSource::Temporary { token: text.into(), session_key, holder },

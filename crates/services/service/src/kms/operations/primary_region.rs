@@ -75,6 +75,7 @@ impl From<&RecordedCaller> for Caller {
             session: None,
             service_call: None,
             console: None,
+            session_key: None,
         }
     }
 }
