@@ -10,6 +10,7 @@ use crate::records::recovery::RestorePlan;
 use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::sending::{self, News};
+use crate::rules::identities::set_aside;
 use crate::rules::key_sets::{
     self, delivery, digests, last_copies, primary, promotion, resync, signed_promotions, survey,
 };
@@ -109,7 +110,12 @@ fn run_step(state: &mut RegionState, observer: Observer<'_>, rule: impl FnOnce(&
 /// Commits changes. If they concern the identity home, the other Regions are told the result.
 fn commit_and_report(state: &mut RegionState, changes: Vec<Change>, observer: Observer<'_>) {
     let before = changes.iter().any(News::depends_on).then(|| News::of(state));
+    let may_settle_rows = changes.iter().any(set_aside::depends_on);
     commit(state, changes, observer);
+    if may_settle_rows {
+        let settled = set_aside::settled_rows(state);
+        commit(state, settled, observer);
+    }
     if before.is_some_and(|before| before != News::of(state)) {
         let mut draft = Draft::new(state, state.clock());
         sending::inform_all(&mut draft);
@@ -245,7 +251,10 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::Identity(change) => identities::apply(draft, change),
         Op::Promote(promote) => promotion::promote(draft, promote),
         Op::TrimOutbox { to, through } => Ok(resync::trim(draft, to, *through)),
-        Op::SendDigests { to } => Ok(digests::send(draft, to)),
+        Op::SendDigests { to } => {
+            set_aside::send_digest(draft, to);
+            Ok(digests::send(draft, to))
+        }
         Op::RemoveRegion { region } => removal::remove(draft, region),
         Op::MoveIdentityHome { to } => identities::home::promote(draft, to),
         Op::AskForIdentityReports => Ok(sending::inquire(draft)),

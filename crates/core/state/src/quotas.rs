@@ -61,6 +61,18 @@ pub const CHANGES_MISSED: u64 = 1_000_000_000;
 /// Recorded lost changes; the oldest are dropped.
 pub const LOST_CHANGES: usize = 10_000;
 
+/// Set-aside identity rows above which a Region accepts no more from others.
+pub const SET_ASIDE_ROWS: usize = 100_000;
+
+/// The same for their size.
+pub const SET_ASIDE_BYTES: usize = 256 << 20;
+
+/// The same for the discarded histories of one account. Each adds a decision to every request.
+pub const SET_ASIDE_ORIGINS: usize = 8;
+
+/// Remembered decisions about set-aside rows; the oldest are dropped.
+pub const SET_ASIDE_DECISIONS: usize = 100_000;
+
 /// Markers of destroyed multi-Region keys; the oldest are dropped.
 pub const DELETION_MARKERS: usize = 100_000;
 

@@ -53,6 +53,9 @@ impl Op {
             Self::Identity(change) if let IdentityChange::Account(change) = &**change => {
                 IdentitiesWithApproval(change.action())
             }
+            Self::Identity(change) if let IdentityChange::DecideSetAside(choice) = &**change => {
+                IdentitiesWithApproval(choice.action())
+            }
             Self::Identity(_) | Self::HandOverIdentityHome { .. } => Identities,
 
             Self::ScheduleKeyDeletion { key_id, .. } => {

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::accounts::AccountChange;
 use crate::records::identities::{AccessKeyStatus, PROVIDER_FORMAT, Tags};
 use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::set_aside::{SET_ASIDE_FORMAT, SetAsideChoice};
 
 /// A change of identities. Only the home Region accepts changes, except
 /// [`IdentityChange::SetRegions`].
@@ -275,6 +276,8 @@ pub enum IdentityChange {
     },
     /// An operator's change to an account. Format 15.
     Account(AccountChange),
+    /// An operator's decision about set-aside rows. Format 16.
+    DecideSetAside(SetAsideChoice),
 }
 
 impl IdentityChange {
@@ -282,6 +285,7 @@ impl IdentityChange {
     #[must_use]
     pub const fn format(&self) -> u8 {
         match self {
+            Self::DecideSetAside(_) => SET_ASIDE_FORMAT,
             Self::Account(_) => OWNERSHIP_FORMAT,
             Self::AttachUnknownPolicy { .. } => 14,
             Self::ReplaceSessionKeys(_) => 5,

@@ -14,6 +14,7 @@ use crate::records::identities::{
 };
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::{IdentityRow, IdentityRowId};
+use crate::records::set_aside::{SET_ASIDE_FORMAT, SetAsideKey, SetAsideMessage};
 
 /// A message about identities. New variants go to the end: the position is part of the encoding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +47,8 @@ pub enum IdentityMessage {
     /// Digest of the rows that format 7 introduced. The digest of the other rows is in
     /// [`Digest`](crate::records::digests::Digest).
     Digest(u64),
+    /// A message about rows that a newer copy has discarded. Any Region may send it.
+    SetAside(Box<SetAsideMessage>),
 }
 
 /// A row that has a secret, without the secret.
@@ -71,9 +74,19 @@ pub enum SecretReference {
         /// Creation time.
         created_at: Timestamp,
     },
+    /// An access key that a newer copy has discarded.
+    SetAside(Box<SetAsideKey>),
 }
 
 impl SecretReference {
+    /// Returns the version of the encoding of messages that introduced this reference.
+    pub(crate) const fn format(&self) -> u8 {
+        match self {
+            Self::AccessKey { .. } | Self::SessionKey { .. } => 3,
+            Self::SetAside(_) => SET_ASIDE_FORMAT,
+        }
+    }
+
     /// Returns the binding that the secret is sealed with.
     #[must_use]
     pub fn secret_binding(&self) -> SecretBinding {
@@ -82,6 +95,11 @@ impl SecretReference {
                 SecretBinding::AccessKey { account: *account, user: user.clone(), id: id.clone() }
             }
             Self::SessionKey { id, .. } => SecretBinding::SessionKey(*id),
+            Self::SetAside(key) => SecretBinding::AccessKey {
+                account: key.listing.account,
+                user: key.user.clone(),
+                id: key.id.clone(),
+            },
         }
     }
 
@@ -102,6 +120,7 @@ impl SecretReference {
             Self::SessionKey { id, created_at } => {
                 IdentityRow::SessionKey(Arc::new(SessionKeyRecord { id, created_at, sealed }))
             }
+            Self::SetAside(key) => key.row(sealed),
         }
     }
 }
@@ -135,7 +154,9 @@ impl IdentityMessage {
                 after.iter().chain(through).chain(ids).map(IdentityRowId::format).fold(3, u8::max)
             }
             Self::Digest(_) => PROVIDER_FORMAT,
-            Self::Ask | Self::AccessKeyStatus { .. } | Self::Secret(_) => 3,
+            Self::Ask | Self::AccessKeyStatus { .. } => 3,
+            Self::Secret(reference) => reference.format(),
+            Self::SetAside(_) => SET_ASIDE_FORMAT,
         }
     }
 

@@ -339,7 +339,7 @@ impl Delivered {
         match self {
             Self::Plain(message) => message.format(),
             Self::Material { .. } => 1,
-            Self::Secret { .. } => 3,
+            Self::Secret { reference, .. } => reference.format(),
         }
     }
 }

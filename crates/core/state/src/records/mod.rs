@@ -31,6 +31,7 @@ pub mod restore_proofs;
 pub mod resync;
 pub mod revocations;
 pub mod rows;
+pub mod set_aside;
 pub mod signed_promotions;
 pub mod survival;
 pub(crate) mod table_list;

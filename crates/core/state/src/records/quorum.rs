@@ -73,6 +73,8 @@ pub enum Action {
     AttachControlPolicy(AccountId, EntityName, String),
     /// The removal of the policy with this name.
     DetachControlPolicy(AccountId, EntityName),
+    /// The decision about set-aside identities that has this SHA-256 hash.
+    DecideSetAside(String),
 }
 
 impl fmt::Display for Action {
@@ -104,6 +106,7 @@ impl fmt::Display for Action {
                 write!(f, "attach-policy:{account}:{name}:{hash}")
             }
             Self::DetachControlPolicy(account, name) => write!(f, "detach-policy:{account}:{name}"),
+            Self::DecideSetAside(hash) => write!(f, "decide-set-aside:{hash}"),
         }
     }
 }
@@ -155,6 +158,7 @@ impl FromStr for Action {
             ["detach-policy", account, name] => {
                 policy_of(account, name).map(|(id, name)| Self::DetachControlPolicy(id, name))
             }
+            ["decide-set-aside", choice] => hash(choice).map(Self::DecideSetAside),
             _ => None,
         };
         action.ok_or(UnknownAction)

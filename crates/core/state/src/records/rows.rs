@@ -35,7 +35,7 @@ use crate::records::last_copies::DeletionNotes;
 use crate::records::links::{DroppedMessages, LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
 use crate::records::monitoring::{Definition, Delivery, HistoryItem, Kind, NotificationKey};
-use crate::records::ownership::Record;
+use crate::records::ownership::{Rank, Record};
 use crate::records::plans::{Case, Mandates, OwnPlan, Plan, PlanId, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
@@ -43,6 +43,7 @@ use crate::records::recovery::{BackupPosition, LastBackup, RecoveryRecipient, Re
 use crate::records::restore_proofs::AdmissionPath;
 use crate::records::resync::ResyncProgress;
 use crate::records::revocations::{Revocation, RevocationOwner};
+use crate::records::set_aside::{SetAsideId, SetAsideRow};
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::table_list::{identity_tables, region_tables};
 use crate::records::timeline::TimelinePage;
@@ -199,6 +200,25 @@ macro_rules! row_types {
 region_tables!(row_types);
 identity_tables!(row_types);
 
+impl IdentityRow {
+    /// Returns the account that the row names. A policy version has that of its policy.
+    pub(crate) fn account(&self) -> Option<AccountId> {
+        match self {
+            Self::User(row) => Some(row.account),
+            Self::Group(row) => Some(row.account),
+            Self::Role(row) => Some(row.account),
+            Self::Policy(row) => Some(row.account),
+            Self::AccessKey(row) => Some(row.account),
+            Self::InstanceProfile(row) => Some(row.account),
+            Self::AccountAlias(row) => Some(row.account),
+            Self::OidcProvider(row) => Some(row.account),
+            Self::Membership(row) => Some(row.account),
+            Self::ControlPolicy(row) => Some(row.account),
+            Self::Regions(_) | Self::PolicyVersion(_) | Self::SessionKey(_) => None,
+        }
+    }
+}
+
 /// Whether an id can belong to a table with these parts of ids. A table without any has one row,
 /// whose id is the number of the table.
 fn has_parts(id: &[u8], parts: &[&str]) -> bool {
@@ -253,6 +273,7 @@ id_parts! {
     GrantId: false, |id| id.as_bytes();
     DomainKeyId: false, |id| &id.0;
     SessionKeyId: false, |id| &id.0;
+    SetAsideId: false, |id| &id.0;
     AccountId: false, |account| account.to_string().as_bytes(); // 12 digits
     KeyStoreId: false, |id| id.to_string().as_bytes();
     u32: false, |number| &number.to_be_bytes();

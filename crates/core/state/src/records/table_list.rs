@@ -363,6 +363,14 @@ macro_rules! region_tables {
             /// How far the backups of other Raft groups were restored, or listed as lost changes.
             122 KnownBackups(BackupPosition), version |_| 16,
                 in known_backups: Option<BackupPosition>;
+            /// A version of an identity that a newer copy has discarded.
+            140 SetAside(Arc<SetAsideRow>), version |_| 16,
+                id (id: SetAsideId) = |row| row.id,
+                in set_aside: SetAsideTable;
+            /// A set-aside row that has been decided, and the rank of that change.
+            141 SetAsideDecision((SetAsideId, Rank)), version |_| 16,
+                id (id: SetAsideId) = |row| row.0,
+                in set_aside_decisions: OrdMap<SetAsideId, (SetAsideId, Rank)>;
         }
     };
 }

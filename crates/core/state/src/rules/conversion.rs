@@ -95,6 +95,7 @@ fn revocation_in(state: &RegionState, row: &OutboxRow) -> Option<AccessKeyId> {
         | IdentityMessage::Delete(_)
         | IdentityMessage::AccessKeyStatus { .. }
         | IdentityMessage::Secret(_)
+        | IdentityMessage::SetAside(_)
         | IdentityMessage::Digest(_) => None,
     }
 }

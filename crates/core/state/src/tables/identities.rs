@@ -24,6 +24,7 @@ use crate::records::identities::{
 use crate::records::identity_changes::Entity;
 use crate::records::identity_messages::SecretReference;
 use crate::records::rows::{IdentityRow, IdentityRowId};
+use crate::records::set_aside::SetAsideId;
 use crate::tables::storage::{IdentityTables, Rows};
 use crate::tables::sums::IdentitySums;
 
@@ -38,6 +39,9 @@ impl IdentityTable {
                 (row.account == *account && row.user == *user).then_some(&row.sealed)
             }
             SecretReference::SessionKey { id, .. } => self.session_key(*id).map(|row| &row.sealed),
+            SecretReference::SetAside(key) => {
+                self.set_aside_keys.get(&key.set_aside_id()).map(|row| &row.sealed)
+            }
         }
     }
 }
@@ -71,6 +75,8 @@ pub struct IdentityTable {
     counts: OrdMap<(AccountId, Kind), usize>,
     pub(super) sums: IdentitySums,
     changes: u64,
+    /// Not part of the identities. The links look up all secrets in one place.
+    pub(super) set_aside_keys: OrdMap<SetAsideId, Arc<AccessKeyRecord>>,
 }
 
 /// Use of a managed policy by an entity.
@@ -195,7 +201,7 @@ impl IdentityTable {
 
     /// Returns the ID of the row with this name. There are two IDs if a new row with the name has
     /// arrived from another Region before the new name of the old row.
-    fn of_name(
+    pub(crate) fn of_name(
         &self,
         account: AccountId,
         kind: Kind,
@@ -510,16 +516,30 @@ impl IdentityTable {
         self.tables.rows_by_table()
     }
 
+    /// Returns the account that a row belongs to.
+    pub(crate) fn account_of(&self, row: &IdentityRow) -> Option<AccountId> {
+        let IdentityRow::PolicyVersion(version) = row else { return row.account() };
+        self.tables.policies.get(&version.policy).map(|policy| policy.account)
+    }
+
+    /// Stores a row, or deletes it for `None`.
+    pub(crate) fn write(&mut self, id: &IdentityRowId, row: Option<IdentityRow>) {
+        match row {
+            Some(row) => self.put(row),
+            None => self.delete(id),
+        }
+    }
+
     pub(crate) fn put(&mut self, row: IdentityRow) {
         self.delete(&row.id());
         self.index(&row, true);
-        self.tables.put(row);
+        self.tables.put_row(row);
     }
 
     pub(crate) fn delete(&mut self, id: &IdentityRowId) {
         if let Some(former) = self.tables.get(id) {
             self.index(&former, false);
-            self.tables.delete(id);
+            self.tables.delete_row(id);
         }
     }
 }

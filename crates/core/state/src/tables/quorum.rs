@@ -42,6 +42,7 @@ impl RegionState {
             | Action::LeaveOrganization(_)
             | Action::AttachControlPolicy(..)
             | Action::DetachControlPolicy(..)
+            | Action::DecideSetAside(_)
             | Action::AllowUnsignedPromotions => 0,
         };
         self.quorum().max(least).into()

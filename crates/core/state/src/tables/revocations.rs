@@ -214,6 +214,7 @@ impl RegionState {
         let name = match reference {
             SecretReference::AccessKey { id, .. } => id.clone(),
             SecretReference::SessionKey { id, .. } => name_of_session_key(*id),
+            SecretReference::SetAside(key) => key.id.clone(),
         };
         let revocation = self.revocation_table().get(name.as_str())?.clone();
         let owner = self.tables.owned_revocations.rows.get(&name).map(|(owner, _)| *owner);

@@ -34,7 +34,7 @@ use crate::records::last_copies::DeletionNotes;
 use crate::records::links::{DroppedMessages, LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
 use crate::records::monitoring::{Definition, Delivery, HistoryItem, Kind, NotificationKey};
-use crate::records::ownership::Record;
+use crate::records::ownership::{Rank, Record};
 use crate::records::plans::{Case, Mandates, OwnPlan, Plan, PlanId, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
@@ -43,6 +43,7 @@ use crate::records::restore_proofs::AdmissionPath;
 use crate::records::resync::ResyncProgress;
 use crate::records::revocations::{Revocation, RevocationOwner};
 use crate::records::rows::{IdentityRow, IdentityRowId, Meta, Row, RowId};
+use crate::records::set_aside::{SetAsideId, SetAsideRow};
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::table_list::{identity_tables, region_tables};
 use crate::records::timeline::TimelinePage;
@@ -53,6 +54,7 @@ use crate::tables::key_stores::StoreKeyTable;
 use crate::tables::keys::{AliasTable, DomainKeyTable, KeyTable};
 use crate::tables::monitoring::{DefinitionTable, DeliveryTable, HistoryTable};
 use crate::tables::revocations::{OwnedRevocationTable, RevocationTable};
+use crate::tables::set_aside::SetAsideTable;
 
 /// Rows of one table, in the order of their ids.
 pub(crate) type Rows<'a, R> = Box<dyn Iterator<Item = R> + Send + 'a>;
@@ -197,7 +199,7 @@ macro_rules! storage {
                 }
             }
 
-            pub(crate) fn put(&mut self, row: $rows) {
+            pub(super) fn put_row(&mut self, row: $rows) {
                 match row {
                     $($rows::$variant(row) => {
                         let id = ($({
@@ -210,7 +212,7 @@ macro_rules! storage {
                 }
             }
 
-            pub(crate) fn delete(&mut self, id: &$ids) {
+            pub(super) fn delete_row(&mut self, id: &$ids) {
                 match id {
                     $($ids::$variant $(($($part),+))? => {
                         let id = ($($(ToOwned::to_owned($part)),+)?);

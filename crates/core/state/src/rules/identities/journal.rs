@@ -16,7 +16,7 @@ use crate::records::revocations::StatusMark;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::records::timeline::Descent;
-use crate::rules::identities::lost;
+use crate::rules::identities::{lost, set_aside};
 use crate::tables::region_state::RegionState;
 
 /// New contents by row; `None` deletes the row.
@@ -54,7 +54,8 @@ fn set_rank(draft: &mut Draft<'_>, entry: &JournalEntry, rank: &Rank) {
     draft.put(Row::JournalEntry(Arc::new(entry)));
 }
 
-/// Lists the changes that the copy `rows` discards. Returns the rows that have to be written.
+/// Lists the changes that the copy `rows` discards, and sets them aside. Returns the rows that have
+/// to be written.
 pub(super) fn replace_copy(
     draft: &mut Draft<'_>,
     new: &Record,
@@ -66,6 +67,7 @@ pub(super) fn replace_copy(
     let discarded = discarded_rows(draft, new, descent, &rows);
     let mut lost_rows: BTreeSet<IdentityRowId> =
         discarded.into_iter().filter(|id| rows.contains_key(id)).collect();
+    set_aside::listing::set_aside(draft, new, descent, &lost_rows, &rows);
     lost_rows.extend(policies_of_versions(state, &lost_rows));
     let losses = lost_rows.iter().filter_map(|id| {
         let new = rows.get(id).and_then(Option::as_ref);

@@ -34,26 +34,30 @@ pub(super) fn named(
     partition: Partition,
     what: IdentityLoss,
 ) -> Option<LostIdentity> {
-    let (account, name) = match row {
-        IdentityRow::User(row) => (row.account, row.arn(partition)),
-        IdentityRow::Group(row) => (row.account, row.arn(partition)),
-        IdentityRow::Role(row) => (row.account, row.arn(partition)),
-        IdentityRow::Policy(row) => (row.account, row.arn(partition).to_string()),
-        IdentityRow::AccessKey(row) => (row.account, row.id.to_string()),
-        IdentityRow::InstanceProfile(row) => (row.account, row.arn(partition)),
-        IdentityRow::AccountAlias(row) => (row.account, row.alias.clone()),
-        IdentityRow::OidcProvider(row) => (row.account, row.arn(partition)),
+    Some(LostIdentity { account: row.account()?, name: name_of(row, partition)?, what })
+}
+
+/// Returns the name by which operators know a row, if it has one of its own.
+pub(crate) fn name_of(row: &IdentityRow, partition: Partition) -> Option<String> {
+    Some(match row {
+        IdentityRow::User(row) => row.arn(partition),
+        IdentityRow::Group(row) => row.arn(partition),
+        IdentityRow::Role(row) => row.arn(partition),
+        IdentityRow::Policy(row) => row.arn(partition).to_string(),
+        IdentityRow::AccessKey(row) => row.id.to_string(),
+        IdentityRow::InstanceProfile(row) => row.arn(partition),
+        IdentityRow::AccountAlias(row) => row.alias.clone(),
+        IdentityRow::OidcProvider(row) => row.arn(partition),
         IdentityRow::Membership(row) => {
-            (row.account, format!("membership of account {} in {}", row.account, row.path))
+            format!("membership of account {} in {}", row.account, row.path)
         }
         IdentityRow::ControlPolicy(row) => {
-            (row.account, format!("service control policy {} of account {}", row.name, row.account))
+            format!("service control policy {} of account {}", row.name, row.account)
         }
         IdentityRow::Regions(_) | IdentityRow::PolicyVersion(_) | IdentityRow::SessionKey(_) => {
             return None;
         }
-    };
-    Some(LostIdentity { account, name, what })
+    })
 }
 
 /// Returns whether `new` erases or reactivates an access key. These losses are listed even without

@@ -13,6 +13,7 @@
 //! | `revocations` | withdrawals of access that no copy undoes |
 //! | `sending`, `receiving` | replication between Regions |
 //! | `timeline`, `journal`, `lost` | finding and listing discarded changes |
+//! | `set_aside` | keeping discarded changes until somebody decides about them |
 //! | `legacy` | the rules for old logs, and for the messages that they have left in outboxes |
 //! | [`refusals`] | errors, with the messages of IAM |
 //!
@@ -39,6 +40,7 @@ mod regions;
 pub(crate) mod revocations;
 pub(crate) mod sending;
 pub mod session_keys;
+pub(crate) mod set_aside;
 mod timeline;
 
 use std::collections::BTreeSet;
@@ -69,6 +71,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     let result = change_rows(draft, change)?;
     sending::end_change(draft);
     let ids: BTreeSet<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
+    set_aside::decision::note(draft, change, &ids, &record.rank);
     journal::append(draft, ids, &record.rank);
     timeline::append(draft, &record.rank);
     home::store(draft, &record);
@@ -212,6 +215,7 @@ fn change_rows(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
             oidc_providers::delete(draft, *account, url)
         }
         IdentityChange::Account(change) => accounts::apply(draft, change),
+        IdentityChange::DecideSetAside(choice) => set_aside::decision::apply(draft, choice),
     }
 }
 

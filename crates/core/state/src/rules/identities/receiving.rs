@@ -18,7 +18,7 @@ use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::records::timeline::{Descent, TimelinePage};
 use crate::rules::identities::journal::{self, NewRows};
-use crate::rules::identities::{home, legacy, lost, revocations, sending, timeline};
+use crate::rules::identities::{home, legacy, lost, revocations, sending, set_aside, timeline};
 use crate::rules::key_sets::{digests, resync};
 use crate::tables::region_state::RegionState;
 
@@ -122,10 +122,18 @@ fn uses_legacy_rules(state: &RegionState, from: &Region) -> bool {
     state.identity_record().is_none() && state.reported_record(from).is_none()
 }
 
+/// Set-aside rows belong to no copy, so a Region without a record takes them too.
+const fn is_about_set_aside_rows(message: &IdentityMessage) -> bool {
+    matches!(
+        message,
+        IdentityMessage::SetAside(_) | IdentityMessage::Secret(SecretReference::SetAside(_))
+    )
+}
+
 /// Processes a message about identities that has no secret.
 pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMessage) {
     let state = draft.state;
-    if uses_legacy_rules(state, from) {
+    if uses_legacy_rules(state, from) && !is_about_set_aside_rows(message) {
         legacy::messages::receive(draft, from, message);
         if matches!(message, IdentityMessage::Retain { .. }) {
             lost::record_undone_access_keys(draft);
@@ -146,7 +154,10 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
         | IdentityMessage::Put(
             IdentityRow::Regions(_) | IdentityRow::AccessKey(_) | IdentityRow::SessionKey(_),
         )
-        | IdentityMessage::Delete(IdentityRowId::Regions) => {}
+        | IdentityMessage::Delete(IdentityRowId::Regions)
+        // The row was decided before the link could send its secret.
+        | IdentityMessage::Secret(SecretReference::SetAside(_)) => {}
+        IdentityMessage::SetAside(message) => set_aside::receive(draft, from, message),
         IdentityMessage::Put(row) => stage(draft, from, row.id(), Some(row.clone())),
         IdentityMessage::Delete(id) => stage(draft, from, id.clone(), None),
         IdentityMessage::AccessKeyStatus { id, status } => {
@@ -179,6 +190,9 @@ pub(crate) fn secret(
     reference: &SecretReference,
     sealed: &SealedSecret,
 ) {
+    if let SecretReference::SetAside(key) = reference {
+        return set_aside::receive_key(draft, from, key, sealed);
+    }
     if uses_legacy_rules(draft.state, from) {
         legacy::messages::receive_secret(draft, from, reference, sealed);
         return lost::record_undone_access_keys(draft);

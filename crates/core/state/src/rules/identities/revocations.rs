@@ -28,6 +28,7 @@ use crate::records::revocations::{
     name_of_session_key,
 };
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::rules::identities::set_aside;
 use crate::rules::key_sets::resync::{self, Scope};
 use crate::tables::identities::IdentityTable;
 use crate::tables::region_state::RegionState;
@@ -187,12 +188,13 @@ pub(crate) fn send_all(draft: &mut Draft<'_>, to: &Region) {
     send_ahead_of_copy(draft, to);
 }
 
-/// Sends all revocations, if there are any.
+/// Sends all revocations and set-aside rows, if there are any. Both restrict whatever follows.
 pub(crate) fn send_ahead_of_copy(draft: &mut Draft<'_>, to: &Region) {
     let table = draft.state.revocation_table();
     for owner in table.owners() {
         send(draft, to, owner, table.list_of(owner).iter());
     }
+    set_aside::send_all(draft, to);
 }
 
 fn send<'a>(

@@ -57,7 +57,12 @@ impl IdentityTable {
     /// Returns the account with this alias.
     #[must_use]
     pub fn account_of_alias(&self, alias: &str) -> Option<AccountId> {
-        self.tables.account_aliases.values().find(|row| row.alias == alias).map(|row| row.account)
+        self.accounts_with_alias(alias).next()
+    }
+
+    pub(crate) fn accounts_with_alias(&self, alias: &str) -> impl Iterator<Item = AccountId> {
+        let rows = self.tables.account_aliases.values().filter(move |row| row.alias == alias);
+        rows.map(|row| row.account)
     }
 
     /// The URLs of the OpenID Connect providers of all accounts.

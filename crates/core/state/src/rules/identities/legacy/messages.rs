@@ -183,7 +183,9 @@ pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
         | IdentityMessage::Delete(IdentityRowId::Regions)
         // A secret that was deleted before it was sent, and a request, which was answered above.
         | IdentityMessage::Secret(_)
-        | IdentityMessage::Ask => {}
+        | IdentityMessage::Ask
+        // The legacy rules never see this.
+        | IdentityMessage::SetAside(_) => {}
         IdentityMessage::Digest(expected) => {
             digests::compare_newer_identities(draft, from, *expected);
         }

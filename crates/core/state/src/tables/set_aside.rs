@@ -1,0 +1,237 @@
+//! Set-aside rows, and the identities as they would be with those rows.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use imbl::{OrdMap, OrdSet};
+use meridian_model::AccountId;
+
+use crate::records::messages::Message;
+use crate::records::ownership::Rank;
+use crate::records::rows::{IdentityRow, IdentityRowId, Row, RowId};
+use crate::records::set_aside::{Origin, SetAsideId, SetAsideMessage, SetAsideRow};
+use crate::rules::identities::lost::name_of;
+use crate::tables::identities::IdentityTable;
+use crate::tables::region_state::RegionState;
+use crate::tables::storage::{RegionTables, Rows, Table};
+
+/// Decisions in one message, which then takes 16 KiB.
+pub(crate) const DECISIONS_PER_MESSAGE: usize = 2_000;
+
+/// For each affected account, one table of identities per origin.
+type Overlays = BTreeMap<AccountId, OnceLock<Vec<IdentityTable>>>;
+
+/// The rows about which nobody has decided yet.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SetAsideTable {
+    rows: OrdMap<SetAsideId, Arc<SetAsideRow>>,
+    by_account: OrdMap<AccountId, OrdMap<Origin, OrdSet<SetAsideId>>>,
+    by_row: OrdSet<(IdentityRowId, SetAsideId)>,
+    bytes: usize,
+    /// Built when a request needs them. No rule reads them.
+    overlays: Arc<OnceLock<Overlays>>,
+}
+
+impl Table for SetAsideTable {
+    type Id = SetAsideId;
+    type Row = Arc<SetAsideRow>;
+
+    fn get(&self, id: &SetAsideId) -> Option<Self::Row> {
+        self.rows.get(id).cloned()
+    }
+
+    fn put(&mut self, id: SetAsideId, row: Self::Row) {
+        self.delete(&id);
+        let origins = self.by_account.entry(row.listing.account).or_default();
+        origins.entry(row.listing.origin.clone()).or_default().insert(id);
+        self.by_row.insert((row.listing.row.clone(), id));
+        self.bytes += size_of(&row);
+        self.rows.insert(id, row);
+    }
+
+    fn delete(&mut self, id: &SetAsideId) {
+        let Some(former) = self.rows.remove(id) else { return };
+        let listing = &former.listing;
+        let origins = self.by_account.entry(listing.account).or_default();
+        let ids = origins.entry(listing.origin.clone()).or_default();
+        ids.remove(id);
+        if ids.is_empty() {
+            origins.remove(&listing.origin);
+        }
+        if origins.is_empty() {
+            self.by_account.remove(&listing.account);
+        }
+        self.by_row.remove(&(listing.row.clone(), *id));
+        self.bytes -= size_of(&former);
+    }
+
+    fn rows(&self) -> Rows<'_, Self::Row> {
+        Table::rows(&self.rows)
+    }
+}
+
+pub(crate) fn size_of(row: &SetAsideRow) -> usize {
+    postcard::experimental::serialized_size(row).expect("postcard can encode every row")
+}
+
+impl SetAsideTable {
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the number of the account's origins, not counting `origin`.
+    pub(crate) fn other_origins(&self, account: AccountId, origin: &Origin) -> usize {
+        let origins = self.by_account.get(&account).into_iter().flat_map(OrdMap::keys);
+        origins.filter(|other| *other != origin).count()
+    }
+
+    /// Returns the set-aside versions of one row.
+    pub(crate) fn versions_of(&self, row: &IdentityRowId) -> Vec<SetAsideId> {
+        let range = (row.clone(), SetAsideId([0; 8]))..=(row.clone(), SetAsideId([u8::MAX; 8]));
+        self.by_row.range(range).map(|(_, id)| *id).collect()
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.rows.keys().map(|id| u64::from_be_bytes(id.0)).fold(0, u64::wrapping_add)
+    }
+
+    fn overlays(&self, account: AccountId, current: &IdentityTable) -> &[IdentityTable] {
+        let Some(origins) = self.by_account.get(&account) else { return &[] };
+        let unbuilt = || self.by_account.keys().map(|it| (*it, OnceLock::new())).collect();
+        let build = || origins.values().map(|ids| self.laid_over(current, ids)).collect();
+        self.overlays.get_or_init(unbuilt)[&account].get_or_init(build)
+    }
+
+    /// Of two versions of a row, the one from the later copy ends up on top.
+    fn laid_over(&self, current: &IdentityTable, ids: &OrdSet<SetAsideId>) -> IdentityTable {
+        let mut rows: Vec<_> = ids.iter().filter_map(|id| self.rows.get(id)).collect();
+        rows.sort_by_key(|row| row.listing.position);
+        let mut table = current.clone();
+        for row in rows {
+            // Policies are attached by name, so a namesake would hide the discarded one.
+            if let Some(IdentityRow::Policy(policy)) = &row.version
+                && let Some(namesake) = table.policy(policy.account, &policy.name)
+            {
+                table.delete(&IdentityRowId::Policy(namesake.id.clone()));
+            }
+            table.write(&row.listing.row, row.version.clone());
+        }
+        table
+    }
+}
+
+/// Besides the tables, these update what is derived from both identities and set-aside rows.
+impl RegionTables {
+    pub(super) fn put(&mut self, row: Row) {
+        if let Row::SetAside(row) = &row
+            && let Some(IdentityRow::AccessKey(key)) = &row.version
+        {
+            self.identities.set_aside_keys.insert(row.id, Arc::clone(key));
+        }
+        if matches!(row, Row::SetAside(_) | Row::Identity(_)) {
+            self.set_aside.overlays = Arc::default();
+        }
+        self.put_row(row);
+    }
+
+    pub(super) fn delete(&mut self, id: &RowId) {
+        if let RowId::SetAside(id) = id {
+            self.identities.set_aside_keys.remove(id);
+        }
+        if matches!(id, RowId::SetAside(_) | RowId::Identity(_)) {
+            self.set_aside.overlays = Arc::default();
+        }
+        self.delete_row(id);
+    }
+}
+
+impl RegionState {
+    pub(crate) const fn set_aside_table(&self) -> &SetAsideTable {
+        &self.tables.set_aside
+    }
+
+    /// Returns the discarded rows about which nobody has decided yet.
+    #[must_use]
+    pub fn set_aside(&self) -> impl ExactSizeIterator<Item = &Arc<SetAsideRow>> {
+        self.tables.set_aside.rows.values()
+    }
+
+    /// Returns the accounts that have such rows.
+    pub fn accounts_with_set_aside_rows(&self) -> impl Iterator<Item = AccountId> {
+        self.tables.set_aside.by_account.keys().copied()
+    }
+
+    /// Returns this state with the account's set-aside rows laid over it, once for each discarded
+    /// history. Each of them has to allow a request too. Usually there are none.
+    #[must_use]
+    pub fn with_set_aside_rows(&self, account: AccountId) -> Vec<Self> {
+        let overlays = self.tables.set_aside.overlays(account, self.identities());
+        let with_overlay = |identities: &IdentityTable| {
+            let mut state = self.clone();
+            state.tables.identities = identities.clone();
+            state.tables.set_aside = SetAsideTable::default();
+            state
+        };
+        overlays.iter().map(with_overlay).collect()
+    }
+
+    /// Returns the current version of a set-aside row.
+    #[must_use]
+    pub fn current_version(&self, row: &SetAsideRow) -> Option<IdentityRow> {
+        self.identities().row(&row.listing.row)
+    }
+
+    /// Returns the name by which operators know a set-aside row.
+    #[must_use]
+    pub fn name_of_set_aside(&self, row: &SetAsideRow) -> String {
+        match &row.listing.row {
+            IdentityRowId::PolicyVersion(policy, version) => {
+                let policy = self.name_of_identity(&IdentityRowId::Policy(policy.clone()));
+                format!("version v{version} of {policy}")
+            }
+            id => {
+                let name = row.version.as_ref().and_then(|row| name_of(row, self.partition()));
+                name.unwrap_or_else(|| self.name_of_identity(id))
+            }
+        }
+    }
+
+    /// Returns the name of a row, whether it is current or set aside.
+    #[must_use]
+    pub fn name_of_identity(&self, id: &IdentityRowId) -> String {
+        let table = &self.tables.set_aside;
+        let discarded =
+            || table.versions_of(id).iter().find_map(|id| table.rows.get(id)?.version.clone());
+        let row = self.identities().row(id).or_else(discarded);
+        let name = row.and_then(|row| name_of(&row, self.partition()));
+        name.unwrap_or_else(|| "an identity that no longer exists".to_owned())
+    }
+
+    /// Returns the decisions that this Region knows, each with the rank at which it was made.
+    pub(crate) const fn set_aside_decisions(&self) -> &OrdMap<SetAsideId, (SetAsideId, Rank)> {
+        &self.tables.set_aside_decisions
+    }
+
+    /// A decision counts only once the copy here is at least as new. Otherwise a row that was put
+    /// back would stop restricting before it has arrived.
+    pub(crate) fn has_reached(&self, decided_at: &Rank) -> bool {
+        self.identity_record().is_some_and(|own| own.rank >= *decided_at)
+    }
+
+    /// Returns everything that is set aside or decided here. Another Region can apply these
+    /// messages in any order, and any number of times.
+    #[must_use]
+    pub fn set_aside_messages(&self) -> Vec<Message> {
+        let mut by_rank: BTreeMap<&Rank, Vec<SetAsideId>> = BTreeMap::new();
+        for (id, rank) in self.set_aside_decisions().values() {
+            by_rank.entry(rank).or_default().push(*id);
+        }
+        let mut messages: Vec<Message> = self.set_aside().map(|row| row.message()).collect();
+        for (rank, ids) in by_rank {
+            for part in ids.chunks(DECISIONS_PER_MESSAGE) {
+                messages.push(SetAsideMessage::Decided(rank.clone(), part.to_vec()).into());
+            }
+        }
+        messages
+    }
+}
