@@ -60,6 +60,8 @@ pub enum Cause {
     Hidden,
     /// Evaluating the policies for this request would take too much work.
     TooComplex,
+    /// The policies allow the request, but an identity change that was set aside does not.
+    SetAside,
 }
 
 /// A denied request, with its reason.
@@ -120,6 +122,10 @@ impl fmt::Display for Denial {
             Cause::TooComplex => f.write_str(
                 "because the policies or grants are too complex to evaluate for this request; use \
                  fewer wildcards, variables and overlapping constraints, or shorter values",
+            ),
+            Cause::SetAside => f.write_str(
+                "because of an identity change that was set aside in a failover; ask an operator \
+                 to put it back or dismiss it",
             ),
             Cause::Hidden => f.write_str(
                 "because the resource does not exist in this Region, no resource-based policies \

@@ -45,7 +45,7 @@ impl Table for SetAsideTable {
         let origins = self.by_account.entry(row.listing.account).or_default();
         origins.entry(row.listing.origin.clone()).or_default().insert(id);
         self.by_row.insert((row.listing.row.clone(), id));
-        self.bytes += size_of(&row);
+        self.bytes += encoded_len(&row);
         self.rows.insert(id, row);
     }
 
@@ -62,7 +62,7 @@ impl Table for SetAsideTable {
             self.by_account.remove(&listing.account);
         }
         self.by_row.remove(&(listing.row.clone(), *id));
-        self.bytes -= size_of(&former);
+        self.bytes -= encoded_len(&former);
     }
 
     fn rows(&self) -> Rows<'_, Self::Row> {
@@ -70,7 +70,7 @@ impl Table for SetAsideTable {
     }
 }
 
-pub(crate) fn size_of(row: &SetAsideRow) -> usize {
+pub(crate) fn encoded_len(row: &SetAsideRow) -> usize {
     postcard::experimental::serialized_size(row).expect("postcard can encode every row")
 }
 

@@ -16,6 +16,7 @@ use crate::admin::failover::{PromotedKeys, SignedRoles};
 use crate::admin::monitoring::{AskWitnesses, ManageQuotas, SearchAudit};
 use crate::admin::passphrase::Passphrase;
 use crate::admin::policies::Simulation;
+use crate::admin::set_aside::ManageSetAside;
 
 /// The operator who sent a request, as authenticated by the listener.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,6 +201,8 @@ pub enum Administration {
     CreateAccount(CreateAccount),
     /// Lists or changes accounts.
     Accounts(ManageAccounts),
+    /// Lists the identity changes that are set aside, or decides about them.
+    SetAside(ManageSetAside),
     /// Passes a request on to another Region. That one executes only the steps of an admission or
     /// of a fail-back, and checks them itself.
     Relay {
@@ -222,6 +225,7 @@ impl Administration {
             | Self::SearchAudit(_)
             | Self::AskWitnesses(_)
             | Self::Accounts(ManageAccounts::List(_))
+            | Self::SetAside(ManageSetAside::List)
             | Self::Quotas(ManageQuotas::List(_)) => true,
             Self::Promote { dry_run, .. } | Self::FailBack { dry_run, .. } => *dry_run,
             Self::Relay { request, .. } => request.is_read_only(),
@@ -272,6 +276,8 @@ impl Administration {
             Self::Quotas(ManageQuotas::Decide { .. }) => "DecideQuotaRequest",
             Self::CreateAccount(_) => "CreateAccount",
             Self::Accounts(request) => request.event_name(),
+            Self::SetAside(ManageSetAside::List) => "ListSetAsideChanges",
+            Self::SetAside(ManageSetAside::Decide { .. }) => "DecideSetAsideChanges",
             Self::Relay { .. } => "RelayRequest",
         }
     }

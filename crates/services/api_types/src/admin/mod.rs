@@ -25,6 +25,7 @@ mod readiness;
 mod region_facts;
 mod request;
 mod response;
+mod set_aside;
 mod status;
 
 pub use accounts::{AccountStatus, ControlPolicy, CreateAccount, ManageAccounts, NewAccount};
@@ -53,6 +54,7 @@ pub use readiness::{
 };
 pub use request::{AdminRequest, REQUEST_BYTES_MAX, Request};
 pub use response::{Leader, Refusal, RenewedSessionKeys, Response};
+pub use set_aside::{Difference, ManageSetAside, Properties, SetAsideChange, SetAsideChanges};
 pub use status::{
     ActionStatus, Health, IncomingLink, KeySetLag, KeySetStatus, Lag, Link, Member, MemberReport,
     MissingChange, OutgoingLink, PendingPrimary, PendingVersion, QuorumStatus, RecoveryStatus,

@@ -11,6 +11,7 @@ use crate::admin::failover::{IdentityHome, PromotedPage, Removal};
 use crate::admin::monitoring::{AuditPage, Quotas, Testimony};
 use crate::admin::node_status::NodeStatus;
 use crate::admin::policies::{PolicyCheck, Simulated};
+use crate::admin::set_aside::SetAsideChanges;
 use crate::admin::status::{KeySetStatus, RegionStatus};
 
 /// The result of any request. Its JSON does not name the variant: a client knows the type from its
@@ -61,6 +62,8 @@ pub enum Response {
     NewAccount(NewAccount),
     /// Accounts.
     Accounts(Vec<AccountStatus>),
+    /// The identity changes that are set aside.
+    SetAside(SetAsideChanges),
     /// The JSON that the leader returned for a forwarded request. It is passed on unchanged,
     /// because the leader may run a newer version with more fields.
     Forwarded(Vec<u8>),
@@ -95,6 +98,7 @@ impl Response {
             Self::Quotas(quotas) => serde_json::to_vec(&quotas),
             Self::NewAccount(account) => serde_json::to_vec(&account),
             Self::Accounts(accounts) => serde_json::to_vec(&accounts),
+            Self::SetAside(changes) => serde_json::to_vec(&changes),
             Self::Forwarded(json) => Ok(json),
         }
     }

@@ -59,6 +59,9 @@ pub struct RegionStatus {
     pub lost_changes: Listed<LostKeyChange>,
     /// Changes of identities that were lost when their home was moved by force, the newest first.
     pub lost_identities: Listed<LostIdentity>,
+    /// The number of identity changes that are set aside, wherever they were made.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub set_aside_changes: usize,
     /// The version of commands and rows that the Region uses.
     #[serde(default)]
     pub format: Option<u8>,
@@ -80,6 +83,10 @@ pub struct RegionStatus {
     /// Status of the node that received the request. Another node may have made the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_node: Option<NodeStatus>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// One node of a Region.

@@ -104,7 +104,7 @@ impl Admin {
         Err(ServiceError::new(ErrorCode::NotFound, message))
     }
 
-    fn require_identity_home(&self) -> Result<(), ServiceError> {
+    pub(super) fn require_identity_home(&self) -> Result<(), ServiceError> {
         let state = self.node.state();
         if let Some(regions) = state.identities().regions().filter(|it| it.home != *state.region())
         {

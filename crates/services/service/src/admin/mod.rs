@@ -29,6 +29,7 @@ pub(crate) mod relay;
 mod restore_proofs;
 mod risks;
 mod session_keys;
+mod set_aside;
 mod signed_promotions;
 mod state_log;
 mod status;
@@ -311,6 +312,7 @@ impl Admin {
             Administration::Quotas(request) => self.manage_quotas(request).await,
             Administration::CreateAccount(request) => self.create_account(request.account_id).await,
             Administration::Accounts(request) => self.manage_accounts(request).await,
+            Administration::SetAside(request) => self.manage_set_aside(request).await,
             Administration::Status { .. }
             | Administration::SearchAudit(_)
             | Administration::AskWitnesses(_)

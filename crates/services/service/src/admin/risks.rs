@@ -8,6 +8,7 @@ mod deletions;
 mod disks;
 mod findings;
 mod root_key;
+mod set_aside;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use meridian_model::{NodeId, Region, Timestamp};
 
 pub(super) use self::deletions::LateDeletions;
 pub(super) use self::findings::Findings;
+pub(super) use self::set_aside::SetAside;
 use crate::admin::node_list;
 
 /// The leader sends ten heartbeats per second.
@@ -58,6 +60,7 @@ pub(super) enum Kind {
     AuditSpace,
     MissingFiles,
     MissingChanges,
+    SetAsideChanges,
     TwoPrimaries,
     NoPrimary,
     TwoHomes,
@@ -94,7 +97,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 45] = [
+    pub(super) const ALL: [Self; 46] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
@@ -107,6 +110,7 @@ impl Kind {
         Self::AuditSpace,
         Self::MissingFiles,
         Self::MissingChanges,
+        Self::SetAsideChanges,
         Self::TwoPrimaries,
         Self::NoPrimary,
         Self::TwoHomes,
@@ -157,6 +161,7 @@ impl Kind {
             Self::AuditSpace => "audit_space",
             Self::MissingFiles => "missing_files",
             Self::MissingChanges => "missing_changes",
+            Self::SetAsideChanges => "set_aside_changes",
             Self::TwoPrimaries => "two_primaries",
             Self::NoPrimary => "no_primary",
             Self::TwoHomes => "two_homes",
@@ -212,6 +217,7 @@ impl Kind {
                 disks::missing_files(situation).or_else(|| situation.found.witness_missing_files())
             }
             Self::MissingChanges => situation.found.missing_changes(),
+            Self::SetAsideChanges => situation.found.set_aside.risk(),
             Self::TwoPrimaries => situation.found.two_primaries(),
             Self::NoPrimary => situation.found.no_primary(),
             Self::TwoHomes => situation.found.two_homes(),

@@ -23,7 +23,7 @@ use crate::admin::failover::{key_set_progress, lost_identity, lost_key_change};
 use crate::admin::identity_home::identity_status;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
-use crate::admin::risks::{Findings, LateDeletions, Situation};
+use crate::admin::risks::{Findings, LateDeletions, SetAside, Situation};
 use crate::admin::{Admin, no_leader};
 use crate::exclusion::shows_removal;
 use crate::kms::operations::{grants, policies};
@@ -86,6 +86,7 @@ impl Admin {
                     .map(|lost| lost_identity(lost.as_ref()))
                     .collect(),
             },
+            set_aside_changes: state.set_aside().len(),
             format: Some(state.format()),
             recovery: recovery_status(&state, &self.node),
             quorum: quorum_status(&state, self.node.now(), self.weaker_regions()),
@@ -162,6 +163,7 @@ impl Admin {
             missing_changes: state.missing_changes().len(),
             first_missing_change: state.missing_changes().next().map(|(_, text)| text.clone()),
             disputes: state.disputes().cloned().collect(),
+            set_aside: SetAside::of(state),
             late_deletions: LateDeletions::of(state),
             removed_primary: state.removed_primary().cloned(),
             removed_replica: state.removed_replica().cloned(),

@@ -6,6 +6,7 @@
 //! decision.
 
 mod identifiers;
+mod inquiry;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -33,10 +34,11 @@ use meridian_state::{GrantRecord, KeyRecord, RegionState};
 use crate::audit_context::AuditContext;
 use crate::authorization::caller_policies::CallerPolicies;
 use crate::authorization::conditions::global::{Global, source_arn};
-use crate::authorization::conditions::{Conditions, KeyProperties, Subject, request};
+use crate::authorization::conditions::{KeyProperties, Subject, request};
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::key_policies;
 use crate::authorization::policy_cache::PolicyCache;
+use crate::authorization::set_aside::Decision;
 use crate::credentials::callers::check_current;
 use crate::pending_usage::PendingUsage;
 
@@ -63,6 +65,8 @@ pub(crate) struct Access<'a> {
     input: AuthorizationInput<'a>,
     named_grants: NamedGrants,
     policies: OnceCell<CallerPolicies>,
+    /// False in a simulation, which explains the set-aside identities in a run of their own.
+    heeds_set_aside: bool,
     /// Data about the decisions for the audit record.
     pub(crate) audit_context: AuditContext,
     /// True if the request names a version of key material that this state does not contain: the
@@ -85,12 +89,12 @@ impl<'a> Access<'a> {
         named_grants: NamedGrants,
     ) -> Result<Self, ServiceError> {
         check_current(&state, &input.context.caller)?;
-        Ok(Self::unchecked(state, input, named_grants))
+        Ok(Self { heeds_set_aside: true, ..Self::unchecked(state, input, named_grants) })
     }
 
-    /// Same as [`Access::open`], without the check of the credentials. For callers that did not
-    /// sign a request.
-    pub(crate) fn unchecked(
+    /// Same as [`Access::open`], but checks neither the credentials nor the set-aside identities.
+    /// For callers that did not sign a request.
+    pub(super) fn unchecked(
         state: Arc<RegionState>,
         input: AuthorizationInput<'a>,
         named_grants: NamedGrants,
@@ -101,6 +105,7 @@ impl<'a> Access<'a> {
             input,
             named_grants,
             policies: OnceCell::new(),
+            heeds_set_aside: false,
             audit_context: AuditContext::default(),
             lacks_version: false,
             recipient: None,
@@ -280,7 +285,7 @@ impl<'a> Access<'a> {
                 }
             });
             inquiry
-                .authorize::<A>(arn, &context, grants.map(|grant| &grant.terms))
+                .authorize::<A>(arn.clone(), &context, grants.map(|grant| &grant.terms))
                 .map_err(|denial| after_search(denial, &search))
         });
         self.record_denial(decision)
@@ -299,7 +304,12 @@ impl<'a> Access<'a> {
             let grants =
                 self.grants_on(key.key_id, None, &search, || Some(GrantScope::of_parent(terms)));
             inquiry
-                .authorize_grant_creation(arn, &context, grants.map(|grant| &grant.terms), terms)
+                .authorize_grant_creation(
+                    arn.clone(),
+                    &context,
+                    grants.map(|grant| &grant.terms),
+                    terms,
+                )
                 .map_err(|denial| after_search(denial, &search))
         });
         self.record_denial(decision)
@@ -315,7 +325,7 @@ impl<'a> Access<'a> {
         let to_retire =
             GrantToRetire { terms: &grant.terms, issuing_account: grant.issuing_account };
         let decision = self.decide_on_grant(key, &grant.terms, |inquiry| {
-            inquiry.authorize_grant_retirement(arn, to_retire)
+            inquiry.authorize_grant_retirement(arn.clone(), to_retire)
         });
         self.record_denial(decision)
     }
@@ -404,65 +414,40 @@ impl<'a> Access<'a> {
         })
     }
 
-    pub(crate) fn decide_on_key<T>(
+    pub(crate) fn decide_on_key<T: Decision>(
         &self,
         action: &'static str,
         key: &KeyRecord,
-        decide: impl FnOnce(&Inquiry<'_>) -> T,
+        decide: impl Fn(&Inquiry<'_>) -> T,
     ) -> T {
         let policy = key_policies::compiled(&self.state, key, &self.steps);
         self.decide(action, Subject::Key(&self.state, key), Some(&policy), decide)
     }
 
     /// Decides about the retirement of a grant with `terms`.
-    pub(crate) fn decide_on_grant<T>(
+    pub(crate) fn decide_on_grant<T: Decision>(
         &self,
         key: &KeyRecord,
         terms: &GrantTerms,
-        decide: impl FnOnce(&Inquiry<'_>) -> T,
+        decide: impl Fn(&Inquiry<'_>) -> T,
     ) -> T {
         let policy = key_policies::compiled(&self.state, key, &self.steps);
         let subject = Subject::Grant(&self.state, key, terms);
         self.decide(RetireGrant::NAME, subject, Some(&policy), decide)
     }
 
-    pub(crate) fn decide<T>(
+    pub(crate) fn decide<T: Decision>(
         &self,
         action: &'static str,
         subject: Subject<'_>,
         key_policy: Option<&Policy>,
-        decide: impl FnOnce(&Inquiry<'_>) -> T,
+        decide: impl Fn(&Inquiry<'_>) -> T,
     ) -> T {
         self.decide_by(self.policies_of_caller(), action, subject, key_policy, decide)
     }
 
     fn policies_of_caller(&self) -> &CallerPolicies {
         self.policies.get_or_init(|| CallerPolicies::within(&self.state, self.caller, &self.steps))
-    }
-
-    /// Collects all inputs of a decision. This is the only function that does so.
-    fn decide_by<T>(
-        &self,
-        of_caller: &CallerPolicies,
-        action: &'static str,
-        subject: Subject<'_>,
-        key_policy: Option<&Policy>,
-        decide: impl FnOnce(&Inquiry<'_>) -> T,
-    ) -> T {
-        let conditions = Conditions {
-            global: self.global(of_caller.tags()),
-            action,
-            request: self.input.request,
-            subject,
-            recipient: self.recipient.as_deref(),
-            pending_usage: self.input.pending_usage,
-            is_same_key: &|| self.is_same_key(action, subject),
-        };
-        decide(&Inquiry {
-            principal: self.principal(),
-            policies: of_caller.with(key_policy, self.input.context),
-            context: &self.steps.limit(&conditions),
-        })
     }
 
     /// Converts a denial into the error for the caller, and notes for the audit trail whether the

@@ -9,4 +9,5 @@ pub(crate) mod key_policies;
 pub(crate) mod policy_cache;
 pub(crate) mod principals;
 pub(crate) mod service_calls;
+pub(crate) mod set_aside;
 pub(crate) mod simulation;

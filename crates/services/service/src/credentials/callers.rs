@@ -19,20 +19,11 @@ pub fn check_current(state: &RegionState, caller: &Caller) -> Result<(), Service
         return Ok(());
     }
     let identities = state.identities();
-    if let CallerKind::WebIdentity(identity) = &caller.kind {
-        let provider = identities.oidc_provider(caller.account, &identity.provider_url);
-        return provider.map(drop).ok_or_else(ServiceError::invalid_security_token);
+    let is_current = has_credentials(state, caller)
+        && state.with_set_aside_rows(caller.account).iter().all(|it| has_credentials(it, caller));
+    if matches!(caller.kind, CallerKind::WebIdentity(_)) {
+        return is_current.then_some(()).ok_or_else(ServiceError::invalid_security_token);
     }
-    let is_current = match (&caller.session, &caller.service_call) {
-        // A cluster for development opens sessions of the console without an access key.
-        _ if caller.console.as_ref().is_some_and(|it| it.id == caller.access_key_id) => true,
-        // Sessions have no stored access key. If a service calls for a principal, the access key is
-        // that of the service.
-        (None, None) => identities.access_key(&caller.access_key_id).is_some_and(|row| {
-            row.status == AccessKeyStatus::Active && row.account == caller.account
-        }),
-        _ => true,
-    };
     let exists = match caller.entity_id() {
         Some(id) => identities.user_by_id(id).is_some() || identities.role_by_id(id).is_some(),
         None => true,
@@ -44,6 +35,26 @@ pub fn check_current(state: &RegionState, caller: &Caller) -> Result<(), Service
         return Err(ServiceError::caller_renamed());
     }
     Err(ServiceError::invalid_security_token())
+}
+
+/// Returns whether the caller's access key or identity provider is still valid.
+fn has_credentials(state: &RegionState, caller: &Caller) -> bool {
+    if let CallerKind::WebIdentity(identity) = &caller.kind {
+        return state.identities().oidc_provider(caller.account, &identity.provider_url).is_some();
+    }
+    match (&caller.session, &caller.service_call) {
+        // A cluster for development opens sessions of the console without an access key.
+        _ if caller.console.as_ref().is_some_and(|it| it.id == caller.access_key_id) => true,
+        // Sessions have no stored access key. If a service calls for a principal, the access key is
+        // that of the service.
+        (None, None) => is_active(state, &caller.access_key_id, caller.account),
+        _ => true,
+    }
+}
+
+pub(super) fn is_active(state: &RegionState, access_key_id: &str, account: AccountId) -> bool {
+    let row = state.identities().access_key(access_key_id);
+    row.is_some_and(|row| row.status == AccessKeyStatus::Active && row.account == account)
 }
 
 /// Returns the user, role or root user `arn` on whose behalf `service` calls; `None` if it does not

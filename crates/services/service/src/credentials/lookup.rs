@@ -19,7 +19,7 @@ use meridian_state::rules::identities::session_keys::SESSION_SECONDS_MAX;
 use subtle::ConstantTimeEq as _;
 
 use crate::credentials::cache::{CachedAccessKey, CredentialCache, CredentialSource, Holder};
-use crate::credentials::callers::{has_current_name, session_caller, user_caller};
+use crate::credentials::callers::{has_current_name, is_active, session_caller, user_caller};
 use crate::credentials::secret_text;
 use crate::credentials::sessions::Payload;
 use crate::key_ring::KeyRing;
@@ -58,6 +58,11 @@ impl Lookup<'_> {
             .access_key(id)
             .filter(|row| row.status == AccessKeyStatus::Active)
             .ok_or(CredentialFault::Unrecognized)?;
+        // A deactivation holds while it is set aside.
+        let overlays = self.state.with_set_aside_rows(row.account);
+        if !overlays.iter().all(|state| is_active(state, id, row.account)) {
+            return Err(CredentialFault::Unrecognized);
+        }
         if let Some(CachedAccessKey { origin: CredentialSource::LongTerm(opened_from), key }) =
             self.cache.access_keys().get(id)
             && Arc::ptr_eq(opened_from, row)

@@ -184,7 +184,9 @@ impl Authority<'_> {
         let account = self.account();
         let partition = self.state.partition();
         if let Some(row) = self.state.identities().instance_profile(account, name) {
-            self.allow(action, &row.arn(partition), &facts.with_resource_tags(&row.tags))
+            self.allow_on_tagged(account, action, &row.arn(partition), facts, |state| {
+                state.identities().instance_profile(account, name).map(|row| &row.tags)
+            })
         } else {
             let arn = format!("arn:{partition}:iam::{account}:instance-profile/{name}");
             self.allow(action, &arn, &facts)

@@ -115,11 +115,9 @@ impl Authority<'_> {
         facts: RequestConditions,
     ) -> Result<(AccountId, String), ServiceError> {
         let (account, url) = parse_arn(&self.state, arn).ok_or_else(|| invalid_arn(arn))?;
-        let facts = match self.state.identities().oidc_provider(account, &url) {
-            Some(row) => facts.with_resource_tags(&row.tags),
-            None => facts,
-        };
-        self.allow_of(account, action, arn, &facts)?;
+        self.allow_on_tagged(account, action, arn, facts, |state| {
+            state.identities().oidc_provider(account, &url).map(|row| &row.tags)
+        })?;
         Ok((account, url))
     }
 }

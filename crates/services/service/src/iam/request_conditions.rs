@@ -91,6 +91,14 @@ impl RequestConditions {
         }
     }
 
+    /// Adds the tags of the resource, if it exists.
+    pub(super) fn with_tags_of(self, resource: Option<&Tags>) -> Self {
+        match resource {
+            Some(tags) => self.with_resource_tags(tags),
+            None => self,
+        }
+    }
+
     /// Adds the tags of the resource.
     pub(super) fn with_resource_tags(mut self, tags: &Tags) -> Self {
         for (key, value) in tags {

@@ -125,7 +125,7 @@ impl Iam {
         let role = find_role(state, &request.role_arn)?.ok_or_else(not_authorized)?;
         let inherited = Inherited::of(authority.caller);
         let source_identity = inherited.source_identity(request.source_identity.as_deref())?;
-        let facts = role_facts(request, role, source_identity);
+        let facts = role_facts(request, source_identity);
         authority.allow_by_trust("sts:AssumeRole", role, &facts)?;
         let tags = inherited.tags(&request.tags)?;
         if !tags.is_empty() {
@@ -135,7 +135,7 @@ impl Iam {
             authority.allow_by_trust("sts:SetSourceIdentity", role, &facts)?;
         }
         let transitive = inherited.transitive(&request.tags, &request.transitive_tag_keys)?;
-        let seconds = role_seconds(authority.caller, role, request.seconds)?;
+        let seconds = role_seconds(authority, role, request.seconds)?;
         let (policies, policy_arns) = session_policies(authority, role.account, &request.policies)?;
         let session = Session {
             tags,
@@ -366,34 +366,29 @@ pub(super) fn find_role<'a>(
 
 /// Returns the condition keys for trust policies (AWS IAM User Guide, "IAM and AWS STS condition
 /// context keys").
-fn role_facts(
-    request: &AssumeRole,
-    role: &RoleRecord,
-    source_identity: Option<&str>,
-) -> RequestConditions {
+fn role_facts(request: &AssumeRole, source_identity: Option<&str>) -> RequestConditions {
     RequestConditions::default()
         .with("sts:rolesessionname", &request.session_name)
         .with_some("sts:externalid", request.external_id.as_deref())
         .with_some("sts:sourceidentity", source_identity)
         .with_all("sts:transitivetagkeys", request.transitive_tag_keys.iter().cloned())
         .with_request_tags(&request.tags)
-        .with_resource_tags(&role.tags)
 }
 
 /// Returns the duration of a session of `role` in seconds.
 pub(super) fn role_seconds(
-    caller: &Caller,
+    authority: &Authority<'_>,
     role: &RoleRecord,
     wanted: Option<u32>,
 ) -> Result<u32, ServiceError> {
     let seconds = wanted.unwrap_or(ROLE_SECONDS_DEFAULT);
-    let is_chained = caller.session.is_some(); // also for sessions from `GetSessionToken`
+    let is_chained = authority.caller.session.is_some(); // also for sessions from `GetSessionToken`
     if is_chained && seconds > CHAINED_SECONDS_MAX {
         let message = "The requested DurationSeconds exceeds the 1 hour session limit for roles \
                        assumed by role chaining.";
         return Err(validation(message.to_owned()));
     }
-    if seconds > role.session_seconds_max {
+    if seconds > authority.session_seconds_max(role) {
         let message =
             "The requested DurationSeconds exceeds the MaxSessionDuration set for this role.";
         return Err(validation(message.to_owned()));

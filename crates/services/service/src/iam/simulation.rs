@@ -13,10 +13,12 @@ use meridian_aws_protocol::query::{Members, Value};
 use meridian_identity::{CallContext, Caller};
 use meridian_model::{AccountId, ErrorCode, KeyArn, ServiceError};
 use meridian_policy::{Inquiry, Layer, Policy, PolicyKind, RequestContext, Target};
+use meridian_state::RegionState;
 
 use crate::authorization::caller_policies::{CallerPolicies, PolicyNames, principal};
 use crate::authorization::conditions::global::Global;
 use crate::authorization::service_calls::lacks_mfa_for_iam;
+use crate::authorization::set_aside::Overlay;
 use crate::authorization::simulation::{caller, context_of, explain_with, simulate};
 use crate::iam::Iam;
 use crate::iam::authority::Authority;
@@ -161,10 +163,13 @@ fn is_of(layer: Layer, policy: &str) -> bool {
 /// The principal and the policies of a simulation.
 struct Scene<'a> {
     request: &'a PolicySimulation,
+    state: Arc<RegionState>,
     context: CallContext,
     policies: CallerPolicies,
     names: PolicyNames,
     resource_policy: Option<Arc<Policy>>,
+    /// The same with set-aside identity changes, which have to allow a request too.
+    overlaid: Vec<Self>,
 }
 
 impl Iam {
@@ -260,9 +265,24 @@ impl Reader<'_> {
         let state = &self.authority.state;
         let source =
             request.source.as_deref().map(|arn| self.authority.own_principal(arn)).transpose()?;
-        let mut policies =
-            source.as_ref().map(|it| CallerPolicies::of(state, it)).unwrap_or_default();
-        let mut names = source.as_ref().map(|it| PolicyNames::of(state, it)).unwrap_or_default();
+        let mut scene = self.scene_in(state, request, source.as_ref())?;
+        if source.is_some() {
+            for overlay in Overlay::all(state, &scene.context, self.authority.account()) {
+                let overlaid = self.scene_in(&overlay.state, request, source.as_ref())?;
+                scene.overlaid.push(Scene { context: overlay.context, ..overlaid });
+            }
+        }
+        Ok(scene)
+    }
+
+    fn scene_in<'a>(
+        &self,
+        state: &Arc<RegionState>,
+        request: &'a PolicySimulation,
+        source: Option<&Caller>,
+    ) -> Result<Scene<'a>, ServiceError> {
+        let mut policies = source.map(|it| CallerPolicies::of(state, it)).unwrap_or_default();
+        let mut names = source.map(|it| PolicyNames::of(state, it)).unwrap_or_default();
         names.identity.resize(policies.identity.len(), String::new());
         for (number, document) in (1..).zip(&request.policies) {
             self.budget.check()?;
@@ -280,10 +300,12 @@ impl Reader<'_> {
             request.resource_policy.as_deref().map(|it| parse(it, PolicyKind::Key));
         Ok(Scene {
             request,
-            context: context_of(other_caller.or(source).unwrap_or_else(unnamed)),
+            state: Arc::clone(state),
+            context: context_of(other_caller.or_else(|| source.cloned()).unwrap_or_else(unnamed)),
             policies,
             names,
             resource_policy: resource_policy.transpose()?,
+            overlaid: Vec::new(),
         })
     }
 
@@ -313,11 +335,18 @@ impl Reader<'_> {
         resource: &str,
     ) -> Result<Evaluation, ServiceError> {
         let (mut decision, mut missing) = self.with_policies(scene, action, resource)?;
+        let mut deciding = scene;
+        for overlaid in &scene.overlaid {
+            let (other, its_missing) = self.with_policies(overlaid, action, resource)?;
+            if decision.allowed && !other.allowed {
+                (decision, missing, deciding) = (other, its_missing, overlaid);
+            }
+        }
         if let Some(real) = self.with_stored_key(scene.request, action, resource) {
             decision = real;
             missing.retain(|key| !is_property_of_key(key));
         }
-        let evaluation = Evaluation::of(&decision, missing, &scene.policies);
+        let evaluation = Evaluation::of(&decision, missing, &deciding.policies);
         self.budget.allocate(evaluation.response_bytes())?;
         Ok(evaluation)
     }
@@ -372,7 +401,7 @@ impl Reader<'_> {
         };
         let global = Global {
             context: &scene.context,
-            state: &self.authority.state,
+            state: &scene.state,
             now: self.authority.now,
             tags: scene.policies.tags(),
         };

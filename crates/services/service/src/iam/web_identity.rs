@@ -18,7 +18,7 @@ use meridian_identity::web_identity::{Provider, Token, TokenError};
 use meridian_identity::{Caller, CallerKind, Session, WebIdentity};
 use meridian_model::ErrorCode;
 use meridian_model::entities::oidc_provider_url;
-use meridian_state::records::identities::RoleRecord;
+use meridian_state::RegionState;
 
 use crate::iam::Iam;
 use crate::iam::authority::Authority;
@@ -57,13 +57,20 @@ impl Iam {
         let claims = token.verify(&keys)?;
         self.node.await_current_state().await?; // after the signature, because it asks the leader
         let state = self.node.state();
-        let record = state.identities().oidc_provider(account, &url).ok_or_else(no_provider)?;
-        let provider = Provider {
-            arn: &record.arn(state.partition()),
-            url: &url,
-            client_ids: &record.client_ids,
+        let check_in = |state: &RegionState| {
+            let record = state.identities().oidc_provider(account, &url).ok_or_else(no_provider)?;
+            let provider = Provider {
+                arn: &record.arn(state.partition()),
+                url: &url,
+                client_ids: &record.client_ids,
+            };
+            claims.check(provider, self.node.signature_time())
         };
-        let identity = claims.check(provider, self.node.signature_time())?;
+        let identity = check_in(&state)?;
+        // A set-aside change may have removed the provider, or one of its client IDs.
+        for overlay in state.with_set_aside_rows(account) {
+            check_in(&overlay)?;
+        }
         Ok(Caller::web_identity(account, identity))
     }
 
@@ -87,7 +94,7 @@ impl Iam {
             .iter()
             .map(|(key, value)| Tag { key: key.clone(), value: value.clone() })
             .collect();
-        let facts = conditions(identity, request, role, &tags);
+        let facts = conditions(identity, request, &tags);
         let allow = |action: &str| {
             authority.allow_by_trust(action, role, &facts).map_err(|refusal| match refusal.code {
                 ErrorCode::AccessDenied => not_authorized(action),
@@ -101,7 +108,7 @@ impl Iam {
         if identity.source_identity.is_some() {
             allow("sts:SetSourceIdentity")?;
         }
-        let seconds = role_seconds(authority.caller, role, request.seconds)?;
+        let seconds = role_seconds(authority, role, request.seconds)?;
         let (policies, policy_arns) = session_policies(authority, role.account, &request.policies)?;
         let session = Session {
             tags: identity.tags.clone(),
@@ -127,7 +134,6 @@ impl Iam {
 fn conditions(
     identity: &WebIdentity,
     request: &AssumeRoleWithWebIdentity,
-    role: &RoleRecord,
     tags: &[Tag],
 ) -> RequestConditions {
     let claims = identity.conditions.iter();
@@ -141,7 +147,6 @@ fn conditions(
         .with_some("sts:sourceidentity", identity.source_identity.as_deref())
         .with_all("sts:transitivetagkeys", identity.transitive_tag_keys.iter().cloned())
         .with_request_tags(tags)
-        .with_resource_tags(&role.tags)
 }
 
 /// Returns the error of AWS, which does not say whether the role exists.

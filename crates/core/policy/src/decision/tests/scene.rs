@@ -229,6 +229,7 @@ pub(super) fn answer(decision: &Result<(), Denial>) -> String {
         Ok(()) => "allowed".to_owned(),
         Err(Cause::NoAllow(missing)) => format!("no {}", layer(missing)),
         Err(Cause::ExplicitDeny(denying)) => format!("deny {}", layer(denying)),
+        Err(Cause::SetAside) => "set aside".to_owned(),
         Err(Cause::Hidden) => "hidden".to_owned(),
         Err(Cause::TooComplex) => "too complex".to_owned(),
     }

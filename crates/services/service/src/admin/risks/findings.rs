@@ -13,7 +13,7 @@ use meridian_state::records::promotion::{Dispute, DisputeKind};
 use meridian_state::tables::identity_home::HomeBlocker;
 
 use crate::admin::node_list;
-use crate::admin::risks::LateDeletions;
+use crate::admin::risks::{LateDeletions, SetAside};
 use crate::exclusion::Exclusion;
 
 /// The facts from which these risks follow.
@@ -25,6 +25,7 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) missing_changes: usize,
     /// The oldest of those entries. Each restore begins its entries with the period that it lacks.
     pub(in crate::admin) first_missing_change: Option<String>,
+    pub(in crate::admin) set_aside: SetAside,
     pub(in crate::admin) disputes: Vec<Dispute>,
     pub(in crate::admin) late_deletions: LateDeletions,
     /// A Region outside the cluster that is still the primary of a key.

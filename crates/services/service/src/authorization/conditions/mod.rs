@@ -64,6 +64,15 @@ pub(crate) enum Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
+    /// Returns the account of the KMS key, if the subject names one.
+    pub(crate) const fn owner(self) -> Option<AccountId> {
+        match self {
+            Self::Key(_, key) | Self::Grant(_, key, _) => Some(key.account),
+            Self::HiddenKey(owner) => Some(owner),
+            Self::NewKey(_) | Self::KeyStores | Self::Other => None,
+        }
+    }
+
     /// Returns the KMS key, if it exists.
     fn key(self) -> Option<(&'a RegionState, &'a KeyRecord)> {
         match self {

@@ -29,6 +29,7 @@ use crate::authorization::access::{Access, AuthorizationInput, IdentifierForms};
 use crate::authorization::caller_policies::PolicyNames;
 use crate::authorization::conditions::{Subject, table};
 use crate::authorization::grant_tokens::NamedGrants;
+use crate::authorization::set_aside::{Decision, Overlay};
 use crate::credentials::callers::represented_caller;
 
 /// Maximum number of grants in one decision.
@@ -55,22 +56,33 @@ pub fn simulate(
     let endpoint =
         policy.map(|policy| VpcEndpoint::new(String::new(), None, Some(policy))).transpose()?;
     let context = CallContext { endpoint, ..context_of(caller) };
-    // Only a placeholder. The condition keys of the simulated request come from `given`.
-    let request = Request::ListKeys(ListKeysRequest::default());
-    let configured = &StaticCredentials::new();
-    let input = AuthorizationInput {
-        context: &context,
-        request: &request,
-        now,
-        policy_cache: None,
-        configured,
-        pending_usage: None,
-    };
-    let access = Access::unchecked(Arc::clone(state), input, NamedGrants::default());
     let warnings = RefCell::new(unsupplied_keys(action, simulation).collect());
-    let decisions =
+    let decide_in = |state: &Arc<RegionState>, context: &CallContext| {
+        // Only a placeholder. The condition keys of the simulated request come from `given`.
+        let request = Request::ListKeys(ListKeysRequest::default());
+        let configured = &StaticCredentials::new();
+        let input = AuthorizationInput {
+            context,
+            request: &request,
+            now,
+            policy_cache: None,
+            configured,
+            pending_usage: None,
+        };
+        let access = Access::unchecked(Arc::clone(state), input, NamedGrants::default());
         SimulatedRequest { access: &access, action, given: &given, warnings: &warnings }
-            .decisions(simulation)?;
+            .decisions(simulation)
+    };
+    let mut decisions = decide_in(state, &context)?;
+    let key_owner = simulation.key.as_deref().and_then(|arn| state_account(arn).ok());
+    for overlay in Overlay::all(state, &context, key_owner.unwrap_or(context.caller.account)) {
+        let overlaid = decide_in(&overlay.state, &overlay.context)?;
+        for (decision, other) in decisions.iter_mut().zip(overlaid) {
+            if decision.allowed && !other.allowed {
+                *decision = other.blame_set_aside();
+            }
+        }
+    }
     let allowed = decisions.iter().all(|decision| decision.allowed);
     Ok(Simulated {
         allowed,

@@ -30,7 +30,7 @@ use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::set_aside::{SetAsideId, SetAsideKey, SetAsideMessage, SetAsideRow};
 use crate::rules::identities::ROW_LEN_MAX;
 use crate::tables::region_state::RegionState;
-use crate::tables::set_aside::{DECISIONS_PER_MESSAGE, size_of};
+use crate::tables::set_aside::{DECISIONS_PER_MESSAGE, encoded_len};
 use crate::tables::storage::Table;
 
 /// The room for a [`Listing`](crate::records::set_aside::Listing), in addition to its row.
@@ -97,7 +97,7 @@ fn is_plausible(row: &SetAsideRow) -> bool {
     });
     matches_listing
         && can_be_set_aside(&listing.row, row.version.is_none())
-        && size_of(row) <= ROW_LEN_MAX + LISTING_LEN_MAX
+        && encoded_len(row) <= ROW_LEN_MAX + LISTING_LEN_MAX
 }
 
 /// The deletion of a user, role or access key is a revocation, which no copy undoes. If a discarded
