@@ -110,7 +110,10 @@ impl Command {
 }
 
 /// Sends a request to the Region that was named, or else to the identity home if the node serves it.
-async fn call_home<C: AdminCall>(place: &RegionConnection, call: C) -> Result<C::Response> {
+pub(crate) async fn call_home<C: AdminCall>(
+    place: &RegionConnection,
+    call: C,
+) -> Result<C::Response> {
     if place.region.is_some() {
         return place.call(call).await;
     }

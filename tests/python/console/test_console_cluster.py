@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from console_browser import EU, MARKUP, US, VIEWS, Browser, Chromium, View, dev_console, every_view
+from forked_identities import cut_off
 from operated_regions import new_key
 from own_deployment import REGION, deployed, meridian
 from own_regions import linked
@@ -208,3 +209,34 @@ def test_an_operator_sees_a_sealed_node(
         with operator_console(chromium, tmp_path, view, own.socket()) as page:
             page.await_text("meridian node unseal")
             page.inspect("operator-sealed")
+
+
+def test_an_operator_decides_about_set_aside_changes(
+    chromium: Chromium, tmp_path: pathlib.Path
+) -> None:
+    with linked(tmp_path) as (us, eu):
+        iam = us.client("iam")
+        with cut_off(us, eu):
+            iam.create_user(UserName="unwanted", Tags=[{"Key": "team", "Value": "red"}])
+            created = iam.create_access_key(UserName="admin")["AccessKey"]
+        key = created["AccessKeyId"], created["SecretAccessKey"]
+        with operator_console(chromium, tmp_path, VIEWS[0], eu.socket()) as page:
+            page.open("recovery")
+            card = page.card("Set-aside identity changes")
+            assert "tag team" in card
+            assert key[1] not in card
+            page.inspect("operator-set-aside")
+            assert not eu.accepts(key)
+
+            page.follow("Put back or dismiss")
+            page.check(key[0])
+            page.submit()
+            assert "You have put back 1 change." in page.notice()
+            assert eu.accepts(key)
+
+            page.follow("Put back or dismiss")
+            page.check("arn:aws:iam::000000000000:user/unwanted")
+            page.check("Dismiss")
+            page.submit()
+            assert "You have dismissed 1 change." in page.notice()
+            assert not page.card("Set-aside identity changes")

@@ -150,7 +150,7 @@ def tag_the_administrator(iam, times):
 @pytest.mark.parametrize(
     ("changes", "winner"), [(1, US), (300, EU), pytest.param(10_100, US, marks=pytest.mark.long)]
 )
-def test_a_deleted_policy_returns_only_if_an_operator_promotes_it(tmp_path, changes, winner):
+def test_a_deleted_policy_returns_only_if_an_operator_dismisses_its_deletion(tmp_path, changes, winner):
     with linked(tmp_path) as (us, eu):
         iam = us.client("iam")
         key = create_reader(iam)
@@ -180,6 +180,11 @@ def test_a_deleted_policy_returns_only_if_an_operator_promotes_it(tmp_path, chan
         eventually(lambda: discarded.client("iam").get_user(UserName="in-both"))
         undone = "user/reader" if winner == US else "user/admin"
         assert undone in discarded.command("region", "lost-changes")
+        discarded.await_links()
+        for region in (us, eu):
+            assert error_of(region.client("kms", key).list_keys) == "AccessDeniedException"
+        kept.command("region", "set-aside", "--dismiss=all", "--yes")
+        kept.await_links()
         for region in (us, eu):
             assert (error_of(region.client("kms", key).list_keys) is None) == (winner == US)
             assert CONFLICT not in region.command("status")

@@ -39,6 +39,10 @@ def execute(command: str, region: OwnRegion, trusted: OwnRegion) -> None:
             assert done.returncode == 0 or CONFLICT in done.stderr, done.stderr
         case ["region", "promote", *options]:
             trusted.command("region", "promote", *options, "--yes")
+        case ["region", "set-aside"]:
+            region.await_links()  # the identity home has to know the changes
+            socket = region.folder.with_name(region.status()["identityHome"]) / "1.sock"
+            meridian("region", "set-aside", "--dismiss=all", "--yes", f"--socket={socket}")
         case ["region", "acknowledge"]:
             region.command("region", "acknowledge", "--yes")
         case words:

@@ -82,6 +82,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("region promote", "--region eu-west-1 --from us-east-1 --identities --dry-run"),
     ("region promote", "--region eu-west-1 --from us-east-1 --identities"),
     ("region lost-changes", "--region us-east-1"),
+    ("region set-aside", "--put-back 3f9c2a7be1d04c58 --dismiss all"),
     ("region admit", "us-east-1 --ticket TICKET --region eu-west-1"),
     ("region remove", "us-east-1 --region eu-west-1 --dry-run"),
     ("region renew-session-keys", "--region us-east-1"),

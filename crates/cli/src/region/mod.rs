@@ -6,6 +6,7 @@ mod fail_back;
 mod identities;
 mod promotion;
 mod removal;
+mod set_aside;
 
 use anyhow::{Result, bail, ensure};
 pub(crate) use fail_back::Arguments as FailBackArguments;
@@ -33,6 +34,11 @@ pub(crate) enum Command {
     ///
     /// The command exits with 3 if the list may be incomplete, because a link is down.
     LostChanges(RegionConnection),
+    /// Review identity changes that a promotion has set aside, and put them back or dismiss them.
+    ///
+    /// Until you decide, a request from an affected account must be allowed both with and without
+    /// these changes. Without options, the command only shows both versions of each identity.
+    SetAside(set_aside::Arguments),
     /// Reconnect a restored or recovered Region to the rest of the cluster.
     ///
     /// Every Region ends up with the newest identities and key settings. If a primary key is
@@ -104,6 +110,7 @@ impl Command {
                 let output = Output::new(&lost, status::lost_changes(&lost))?;
                 Ok(answer(output, lost.not_heard_from.is_empty()))
             }
+            Self::SetAside(arguments) => arguments.run(console).await,
             Self::Admit(arguments) => arguments.run(console).await,
             Self::FailBack(arguments) => arguments.run().await,
             Self::MoveIdentities(arguments) => arguments.run().await,

@@ -49,6 +49,13 @@ pub(super) fn of(status: &RegionStatus, now: Timestamp) -> String {
 pub(crate) fn lost_changes(lost: &LostChanges) -> String {
     let mut text = String::new();
     losses(&mut text, &lost.changes);
+    if lost.set_aside_changes > 0 {
+        let _ = writeln!(
+            text,
+            "The cluster has set aside {}. To review and decide, run `meridian region set-aside`.",
+            counted(lost.set_aside_changes, "identity change")
+        );
+    }
     if text.is_empty() {
         text = format!("{} hasn't lost any shared changes so far.\n", lost.region);
     }

@@ -45,6 +45,8 @@ pub struct LostChanges {
     pub lost_changes: Listed<LostKeyChange>,
     /// The same for identities.
     pub lost_identities: Listed<LostIdentity>,
+    /// The number of identity changes that are set aside, wherever they were made.
+    pub set_aside_changes: usize,
     /// The Regions from which no link is connected. They can know of more lost changes.
     pub not_heard_from: Vec<Region>,
 }
@@ -60,6 +62,7 @@ impl LostChanges {
             changes: status.losses(),
             lost_changes: status.lost_changes.clone(),
             lost_identities: status.lost_identities.clone(),
+            set_aside_changes: status.set_aside_changes,
         }
     }
 }

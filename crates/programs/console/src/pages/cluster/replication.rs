@@ -159,8 +159,12 @@ fn lost_changes(survey: &Survey) -> Markup {
         }
     };
     html! {
-        @if total == 0 { (ui::empty("check", "No Region has reported lost changes.", "", &[])) }
-        @else { (ui::table("Lost changes", head, rows)) }
+        @if total > 0 { (ui::table("Lost changes", head, rows)) }
+        @if survey.last().any(|status| status.set_aside_changes > 0) {
+            footer { "Some identity changes are set aside. Decide about them on the Recovery page." }
+        } @else if total == 0 {
+            (ui::empty("check", "No Region has reported lost changes.", "", &[]))
+        }
         (completeness(survey, total))
     }
 }

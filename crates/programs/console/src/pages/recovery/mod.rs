@@ -4,6 +4,7 @@ mod approvals;
 pub(super) mod fail_back;
 mod plans;
 pub(super) mod promotion;
+mod set_aside;
 
 use std::collections::BTreeMap;
 
@@ -11,6 +12,7 @@ use maud::{Markup, html};
 use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Region, Timestamp};
 
+use self::set_aside::SetAside;
 use super::cluster::health::roles;
 use super::cluster::problems::Problems;
 use super::cluster::survey::{Seen, Survey};
@@ -27,17 +29,23 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
     let fail_back = fail_back::action(context, &survey);
     let approve = approvals::approve(context, &survey);
     let withdraw = approvals::withdraw(context);
+    let set_aside = SetAside::load(context, &survey).await;
+    let decide = set_aside.as_ref().map(|it| it.action(context));
     let sentence = "Your options if a Region is lost, and whether they are ready.";
     let markup = html! {
         (ui::heading("Recovery", sentence, page::updated(context)))
         (problems.of_page(context))
+        @if let Some((set_aside, decide)) = set_aside.as_ref().zip(decide.as_ref()) {
+            (set_aside.card(context, decide))
+        }
         (roles_card(&survey, &promote, &fail_back))
         (Card::new("Automatic failover", Width::Full).with(plans::content(context, &survey)))
         (Card::new("Backups", Width::Half).with(backups(context, &survey)))
         (approvals::card(&survey, &approve, &withdraw))
         (Card::new("Risks and advice", Width::Full).with(risks(&survey)))
     };
-    Ok(problems.page("Recovery", markup).actions([promote, fail_back, approve, withdraw]).into())
+    let actions = [promote, fail_back, approve, withdraw].into_iter().chain(decide);
+    Ok(problems.page("Recovery", markup).actions(actions).into())
 }
 
 /// Returns the card with the roles that each Region has shared or lost.

@@ -1,0 +1,146 @@
+"""Identity changes that a promotion discards keep restricting until an operator decides."""
+
+import json
+
+from forked_identities import cut_off, set_aside
+from own_deployment import eventually
+from own_regions import error_of, linked
+from processes import wait_until
+
+DENIED = {"AccessDenied", "AccessDeniedException", "AuthorizationError"}
+ADMINISTRATOR = "arn:aws:iam::aws:policy/AdministratorAccess"
+RISK = "set aside when the identity home moved"
+
+
+def policy(effect, action, **more):
+    statement = {"Effect": effect, "Action": action, **(more or {"Resource": "*"})}
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+
+
+def new_key(iam, name):
+    created = iam.create_access_key(UserName=name)["AccessKey"]
+    return created["AccessKeyId"], created["SecretAccessKey"]
+
+
+def new_administrator(iam, name):
+    eventually(lambda: iam.create_user(UserName=name))
+    iam.attach_user_policy(UserName=name, PolicyArn=ADMINISTRATOR)
+    return new_key(iam, name)
+
+
+def is_allowed(call):
+    code = error_of(call)
+    assert code is None or code in DENIED, code
+    return code is None
+
+
+def id_of(region, suffix):
+    [found] = [it["id"] for it in set_aside(region) if it["identity"].endswith(suffix)]
+    return found
+
+
+def test_access_that_the_old_home_took_away_stays_away(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        iam = us.client("iam")
+        names = ("inactive", "detached", "denied", "untouched")
+        keys = {name: new_administrator(iam, name) for name in names}
+        account = us.client("sts").get_caller_identity()["Account"]
+        trust = policy("Allow", "sts:AssumeRole", Principal={"AWS": account})
+        role = iam.create_role(RoleName="shared", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+        key_ids = {it.region: it.message()["KeyId"] for it in (us, eu)}
+        (tmp_path / "control.json").write_text(policy("Deny", "kms:ListAliases"))
+
+        def access(region):
+            def client(name, service="kms"):
+                return region.client(service, keys[name])
+
+            def encrypt(name):
+                return lambda: client(name).encrypt(KeyId=key_ids[region.region], Plaintext=b"x")
+
+            def simulated():
+                arn = f"arn:aws:iam::{account}:user/detached"
+                results = client("untouched", "iam").simulate_principal_policy(
+                    PolicySourceArn=arn, ActionNames=["iam:ListUsers"]
+                )
+                return results["EvaluationResults"][0]["EvalDecision"] == "allowed"
+
+            def assume():
+                client("untouched", "sts").assume_role(RoleArn=role, RoleSessionName="test")
+
+            allowed = {
+                "inactive": region.accepts(keys["inactive"]),
+                "detached": is_allowed(encrypt("detached")),
+                "detached in IAM": is_allowed(client("detached", "iam").list_users),
+                "detached in SNS": is_allowed(client("detached", "sns").list_topics),
+                "detached in a simulation": simulated(),
+                "denied": is_allowed(encrypt("denied")),
+                "control": is_allowed(client("untouched").list_aliases),
+                "trust": is_allowed(assume),
+                "untouched": is_allowed(encrypt("untouched")),
+            }
+            return {name for name, works in allowed.items() if works}
+
+        everything = access(us)
+        assert len(everything) == 9
+        with cut_off(us, eu):
+            iam.update_access_key(
+                UserName="inactive", AccessKeyId=keys["inactive"][0], Status="Inactive"
+            )
+            iam.detach_user_policy(UserName="detached", PolicyArn=ADMINISTRATOR)
+            deny = policy("Deny", "kms:Encrypt")
+            iam.put_user_policy(UserName="denied", PolicyName="deny", PolicyDocument=deny)
+            us.command("account", "attach-policy", account, "no-aliases", tmp_path / "control.json")
+            nobody = policy("Deny", "sts:AssumeRole", Principal={"AWS": account})
+            iam.update_assume_role_policy(RoleName="shared", PolicyDocument=nobody)
+
+        for region in (us, eu):
+            assert access(region) == {"untouched"}
+            assert RISK in region.command("status")
+            assert "has set aside 6 identity changes" in region.command("region", "lost-changes")
+        assert "hasn't lost" not in eu.command("region", "lost-changes")
+        shown = eu.command("region", "set-aside")
+        assert "current:   Active\n    set aside: Inactive" in shown
+        assert not any(secret in shown for _, secret in keys.values())
+
+        # Editing a listed identity is a decision about it.
+        eu.client("iam").attach_user_policy(
+            UserName="denied", PolicyArn="arn:aws:iam::aws:policy/IAMReadOnlyAccess"
+        )
+        assert access(eu) == {"untouched", "denied"}
+        choice = ["region", "set-aside", "--put-back=all", f"--dismiss={id_of(eu, 'detached')}"]
+        eu.command(*choice, fails="Add --yes")
+        us.command(*choice, "--yes", fails="which is the identity home")
+        eu.command(*choice, "--yes")
+        eu.await_links()
+        for region in (us, eu):
+            assert access(region) == everything - {"inactive", "control", "trust"}
+            assert RISK not in region.command("status")
+
+
+def test_one_command_restores_the_new_access_key_and_the_old_one_stays_dead(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        iam, old = us.client("iam"), us.access_key
+        account = us.client("sts").get_caller_identity()["Account"]
+        key_id = us.message()["KeyId"]
+        with cut_off(us, eu):
+            trust = policy("Allow", "sts:AssumeRole", Principal={"AWS": account})
+            role = iam.create_role(RoleName="app", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+            only_role = policy("Allow", "kms:*", Principal={"AWS": role}, Resource="*")
+            us.kms().put_key_policy(
+                KeyId=key_id, Policy=only_role, BypassPolicyLockoutSafetyCheck=True
+            )
+            new = new_key(iam, "admin")
+            iam.delete_access_key(UserName="admin", AccessKeyId=old[0])
+
+        for region in (us, eu):
+            assert [region.accepts(key) for key in (old, new)] == [False, False]
+        assert new[1] not in eu.command("region", "set-aside", "--json")
+        eu.command("region", "set-aside", "--put-back", "all", "--yes")
+        wait_until(lambda: us.accepts(new), "the new access key")
+        for region in (us, eu):
+            assert [region.accepts(key) for key in (old, new)] == [False, True]
+
+        issued = us.client("sts", new).assume_role(RoleArn=role, RoleSessionName="test")
+        fields = ("AccessKeyId", "SecretAccessKey", "SessionToken")
+        session = [issued["Credentials"][name] for name in fields]
+        us.client("kms", session).encrypt(KeyId=key_id, Plaintext=b"the key policy names its ID")
