@@ -105,6 +105,7 @@ impl IdentityChange {
             | Self::DeleteOidcProvider { .. }
             // A session can name a managed policy that isn't attached to anything.
             | Self::DeletePolicy { .. }
+            | Self::DecideSetAside(_)
             // A new policy, tag, name or organization can bring a Deny into effect.
             | Self::AddUserToGroup(_)
             | Self::PutInlinePolicy { .. }

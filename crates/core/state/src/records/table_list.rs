@@ -369,6 +369,14 @@ macro_rules! region_tables {
             124 PeerAddresses(Arc<(Region, BTreeMap<u64, String>)>), version |_| 16,
                 id (region: Region) = |row| row.0.clone(),
                 in peer_addresses: OrdMap<Region, Arc<(Region, BTreeMap<u64, String>)>>;
+            /// A version of an identity that a newer copy has discarded.
+            140 SetAside(Arc<SetAsideRow>), version |_| 16,
+                id (id: SetAsideId) = |row| row.id,
+                in set_aside: SetAsideTable;
+            /// A set-aside row that has been decided, and the rank of that change.
+            141 SetAsideDecision((SetAsideId, Rank)), version |_| 16,
+                id (id: SetAsideId) = |row| row.0,
+                in set_aside_decisions: OrdMap<SetAsideId, (SetAsideId, Rank)>;
         }
     };
 }
