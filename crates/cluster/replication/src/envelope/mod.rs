@@ -24,7 +24,11 @@ use crate::wire;
 
 /// Newest version of the message encoding. Each message is encoded in the oldest version that
 /// contains it, as it is in the outbox.
-pub const MESSAGE_FORMAT: u8 = 15;
+pub const MESSAGE_FORMAT: u8 = 16;
+
+/// The oldest version that another Region must read. Newer messages don't reach a Region that can't
+/// store them yet, and digests fetch their content after its upgrade.
+pub(crate) const OLDEST_MESSAGE_FORMAT: u8 = 15;
 
 /// Reason why bytes cannot be decoded as a message.
 #[derive(Debug, thiserror::Error)]

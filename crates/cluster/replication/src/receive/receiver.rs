@@ -14,8 +14,8 @@ use meridian_state::records::groups::DataLoss;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::envelope::MESSAGE_FORMAT;
 use crate::envelope::transport_keys::TransportKeys;
+use crate::envelope::{MESSAGE_FORMAT, OLDEST_MESSAGE_FORMAT};
 use crate::link::context::{Credentials, Link, LinkContext};
 use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
@@ -249,7 +249,7 @@ fn check_hello(
 ) -> Result<meridian_crypto::RegionVerifier, SessionEnd> {
     let peer = &link.peer;
     let theirs = VersionRange { min: hello.version_min, max: hello.version_max };
-    if hello.message_format < MESSAGE_FORMAT.into() {
+    if hello.message_format < OLDEST_MESSAGE_FORMAT.into() {
         return Err(refuse_version(link, LinkProblem::PeerTooOld));
     }
     if theirs.highest_in_common(VersionRange::OWN).is_none() {

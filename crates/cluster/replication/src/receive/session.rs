@@ -310,6 +310,11 @@ impl<'a> ReceiverSession<'a> {
                 "the other Region has trimmed messages; starting a resync"
             );
         }
+        // During a rolling upgrade, some nodes here couldn't read the command.
+        let format = message.format();
+        if format > envelope::OLDEST_MESSAGE_FORMAT && format > self.site.local.state().format() {
+            return Ok(Delivered::Plain(Message::NOTHING));
+        }
         match (message, &envelope.sealed) {
             (Message::TransferMaterial(reference), Some(sealed)) => {
                 let sealed = self.reseal(&reference, envelope.sequence, sealed)?;

@@ -9,7 +9,7 @@ use meridian_state::RegionState;
 use meridian_state::records::groups::DataLoss;
 
 use crate::envelope::transport_keys::OfferedKey;
-use crate::envelope::{MESSAGE_FORMAT, Route};
+use crate::envelope::{OLDEST_MESSAGE_FORMAT, Route};
 use crate::link::context::{Link, LinkContext};
 use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
@@ -24,7 +24,7 @@ pub(super) async fn welcome_in(
     first: Option<Body>,
 ) -> Result<wire::Welcome, SessionEnd> {
     match first {
-        Some(Body::Welcome(welcome)) if welcome.message_format < MESSAGE_FORMAT.into() => {
+        Some(Body::Welcome(welcome)) if welcome.message_format < OLDEST_MESSAGE_FORMAT.into() => {
             Err(LinkProblem::PeerTooOld.into())
         }
         Some(Body::Welcome(welcome)) => Ok(welcome),

@@ -114,6 +114,8 @@ struct SenderSession<'a> {
     /// Envelopes that are not yet acknowledged, oldest first.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
+    /// The newest message format that the other Region reads.
+    peer_reads: u32,
     last_sent: u64,
     last_acked: u64,
     /// Time at which acknowledged rows are removed from the outbox, unless there are
@@ -189,6 +191,7 @@ impl<'a> SenderSession<'a> {
             introduced: None,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
+            peer_reads: welcome.message_format,
             last_sent: welcome.last_applied,
             last_acked: welcome.last_applied,
             acknowledge_at: tokio::time::Instant::now(),
@@ -265,9 +268,13 @@ impl<'a> SenderSession<'a> {
                 let oldest = row.sequence;
                 return Err(LinkProblem::PeerLostState { applied, oldest }.into());
             }
-            let revocation = state.revocation_instead_of(&row.message);
-            let revoked = revocation.map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
-            let row = revoked.as_ref().unwrap_or(row);
+            // Holding a message back for an older Region would hold up the revocations behind it.
+            let is_too_new = u32::from(row.message.format()) > self.peer_reads;
+            let substitute = state
+                .revocation_instead_of(&row.message)
+                .or_else(|| is_too_new.then_some(Message::NOTHING))
+                .map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
+            let row = substitute.as_ref().unwrap_or(row);
             let proven = self.with_proof(&state, row);
             let row = proven.as_ref().unwrap_or(row);
             let envelope = match self.envelope(&state, row) {

@@ -4,10 +4,14 @@
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{Hello, LinkFrame, Reason, Refused, VERSION_MAX, VERSION_MIN};
 use meridian_replication::{AskError, LinkProblem, OutgoingStatus, VersionRange};
+use meridian_state::records::messages::Delivered;
+use meridian_state::records::rows::IdentityRowId;
+use meridian_state::records::set_aside::{Listing, Origin, SetAsideMessage};
+use meridian_state::{IdentityChange, Op};
 
 use crate::delivery::until_connected;
 use crate::forgery::RelayedCluster;
-use crate::regions::{RegionOfNodes, WAIT_MAX, region};
+use crate::regions::{RegionOfNodes, WAIT_MAX, account, region};
 
 const EAST: &str = "us-east-1";
 const WEST: &str = "us-west-2";
@@ -93,6 +97,39 @@ async fn messages_for_an_old_region_wait_for_its_upgrade() {
 
     middle.relay.tamper_answers(|_| ());
     west.until_enabled(key_id).await;
+    middle.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_previous_release_skips_newer_messages_and_catches_up_after_its_upgrade() {
+    let middle = connected_cluster().await;
+    let (east, west) = (middle.cluster.region(EAST), middle.cluster.region(WEST));
+    middle.relay.tamper_answers(|frame| {
+        if let Some(Body::Welcome(welcome)) = frame.body.as_mut() {
+            welcome.message_format = 15;
+        }
+    });
+    reconnect(&middle).await;
+    for here in [east, west] {
+        let regions = [EAST, WEST].map(region).into();
+        let list = IdentityChange::SetRegions { home: region(EAST), regions };
+        here.log.commit(Op::Identity(Box::new(list))).expect("accepted");
+    }
+    let (from, at) = (region("eu-west-1"), east.log.state().clock());
+    let origin = Origin { generation: 0, number: 0, home: from.clone() };
+    let row = IdentityRowId::AccountAlias(account());
+    let listing = Listing { origin, position: 1, at, account: account(), row };
+    let message = Delivered::Plain(SetAsideMessage::Listed(listing, None).into());
+    let arrival = Op::ApplyMessage { from, sequence: 1, committed_at: at, message };
+    east.log.commit(arrival).expect("accepted");
+    let (key_id, _) = east.create_key();
+    east.reserve(key_id, WEST);
+    assert_eq!(west.until_enabled(key_id).await.set_aside().len(), 0);
+
+    middle.relay.tamper_answers(|_| ());
+    reconnect(&middle).await;
+    east.log.commit(Op::SendDigests { to: region(WEST) }).expect("accepted");
+    west.log.until("the set-aside row", |state| state.set_aside().len() == 1).await;
     middle.shutdown().await;
 }
 
