@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use meridian_admin::AdminClient;
 use meridian_api_types::admin::calls::{DisableFailover, EnableFailover, GetStatus};
 use meridian_api_types::admin::{FailoverStatus, RegionStatus};
 use meridian_deployment::failover::parse_after;
@@ -20,6 +21,8 @@ use crate::{region, status};
 
 /// Time for which `enable` waits for the first pairing.
 const PAIRING_TIME: Duration = Duration::from_secs(10);
+/// Time in which a plan whose parties are running lets changes through again.
+const RECOVERY_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Subcommand)]
@@ -115,6 +118,22 @@ impl EnableArguments {
             }
             sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;
         }
+    }
+}
+
+/// Returns why the failover plan of a Region that was just promoted still blocks shared changes.
+pub(crate) async fn blocked_changes(
+    client: &AdminClient,
+    region: &Region,
+) -> Result<Option<String>> {
+    let started = Instant::now();
+    loop {
+        let status = client.call(Some(region), GetStatus).await?;
+        let blocked = status.failover.and_then(|failover| failover.blocked_changes);
+        if blocked.is_none() || started.elapsed() > RECOVERY_TIME {
+            return Ok(blocked);
+        }
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -61,6 +61,9 @@ fn is_taken_over(region: &Region, statuses: &[&RegionStatus]) -> bool {
 
 /// Adds everything that needs attention.
 pub(super) fn notes(text: &mut String, status: &FailoverStatus) {
+    if let Some(blocked) = &status.blocked_changes {
+        let _ = writeln!(text, "  {blocked}");
+    }
     if let Some(plan) = &status.plan {
         if !plan.reaches_witness {
             let _ = writeln!(

@@ -35,6 +35,10 @@ refusals! {
     unconfirmed_change(standby) KmsInternal
         "The outcome of the request is not known, because the standby Region {standby} has not \
          confirmed it. Check the state of the resource, or try again.";
+    unconfirmed_revocation(standby) KmsInternal
+        "The standby Region {standby} has not confirmed the request. An access key that was \
+         deleted here may still work in other Regions. Send the request to another Region too, or \
+         try again.";
     replaced_by_standby(standby) KmsInternal
         "The standby Region {standby} may have taken over from this one; nothing was changed. Send \
          the request there, or try again.";

@@ -45,7 +45,7 @@ impl Failover {
         if own.is_replaced() || is_restored {
             return Err(ServiceError::replaced_by_standby(standby));
         }
-        if self.peer_status(own).is_cut_off(own, Instant::now()) {
+        if self.is_cut_off(own) {
             return Err(ServiceError::cut_off_from_standby(standby));
         }
         Ok(())
@@ -84,6 +84,26 @@ impl Failover {
         }
     }
 
+    /// Waits until the revocations that this node has applied would outlast the loss of the Region.
+    ///
+    /// # Errors
+    /// A retryable error, if that is not certain in time. The revocations still hold here.
+    pub async fn confirm_revocations(&self, ticket: Ticket) -> Result<(), ServiceError> {
+        let state = self.group.state();
+        let is_hopeless = state.plan_for_revocations().is_some_and(|own| self.is_cut_off(own));
+        if !is_hopeless && self.confirm(ticket).await.is_ok() {
+            return Ok(());
+        }
+        let standby = self.group.state().own_plan().map(|own| own.plan.terms.standby.clone());
+        Err(standby
+            .map_or_else(ServiceError::outcome_unknown, ServiceError::unconfirmed_revocation))
+    }
+
+    /// Returns whether a change could get neither a confirmation nor a decision.
+    pub(crate) fn is_cut_off(&self, own: &OwnPlan) -> bool {
+        self.peer_status(own).is_cut_off(own, Instant::now())
+    }
+
     async fn await_standby(&self, own: &OwnPlan, position: Position) {
         while !self.is_confirmed(own, position).await {
             self.links.wake(&own.plan.terms.standby);
@@ -91,7 +111,8 @@ impl Failover {
         }
     }
 
-    async fn is_confirmed(&self, own: &OwnPlan, Position { pairing, through }: Position) -> bool {
+    pub(crate) async fn is_confirmed(&self, own: &OwnPlan, position: Position) -> bool {
+        let Position { pairing, through } = position;
         let question = StandbyQuestion::Confirm { serial: own.plan.serial, pairing, through };
         self.ask(&own.plan.terms.standby, &Question::Standby(question), CALL_TIME).await == Ok(true)
     }

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `setup`, `status` | the requests of operators |
 //! | `confirmation` | the wait of a shared change for the standby |
+//! | `promotion` | an operator's promotion in a Region that its plan holds up |
 //! | `owner`, `standby`, `witness` | the three parties |
 //! | `node` | the state that they share on one node |
 //! | `failure_detector`, `peer_status` | what a leader has heard, and what follows from it |
@@ -24,6 +25,7 @@ mod members;
 mod node;
 mod owner;
 mod peer_status;
+mod promotion;
 mod protocol;
 mod setup;
 mod standby;

@@ -95,8 +95,12 @@ impl Failover {
         let standby = &own.plan.terms.standby;
         let asked_in = home_term(&self.group.state());
         let acknowledged = self.group.state().acknowledged_by(standby);
-        let (report, health): (Option<StandbyReport>, StandbyHealth) =
+        let (mut report, health): (Option<StandbyReport>, StandbyHealth) =
             self.ask_with_health(standby, &question, CALL_TIME).await.ok()?;
+        // The standby doesn't know about exempt roles, but they need another offer just the same.
+        if let Some(report) = &mut report {
+            report.has_unsettled_roles |= self.group.state().has_exempt_roles();
+        }
         let mut peer_status = self.peer_status(own);
         peer_status.standby.record(Instant::now(), report);
         peer_status.standby_health = health.checked(acknowledged, self.group.clock().now());
@@ -180,7 +184,12 @@ impl Failover {
     /// standby too. Returns the token of the last answer.
     async fn send_to_witness(&self, own: &OwnPlan, echo: u64) -> Option<u64> {
         let token = self.consult(own, false, Some(echo)).await?;
-        if self.peer_status(own).wants_alone_in.take() != Some(own.pairing) {
+        let has_waited = self.peer_status(own).wants_alone_in.take() == Some(own.pairing);
+        // Changes of exempt roles don't wait, but a standby that misses them must not take over.
+        let is_ahead = own.phase == Phase::Paired
+            && self.group.state().has_exempt_roles()
+            && self.peer_status(own).standby.is_useless(Instant::now());
+        if !has_waited && !is_ahead {
             return Some(token);
         }
         self.consult(own, true, Some(token)).await

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use meridian_api_types::admin::{FailoverStatus, Listed, PlanStatus, StandbyStatus};
-use meridian_model::Region;
+use meridian_model::{KeyState, Region};
 use meridian_state::RegionState;
 use meridian_state::records::plans::{OwnPlan, Phase, Plan, Terms, Watch, WatchPhase};
 use meridian_state::records::signed_promotions::Role;
@@ -17,8 +17,10 @@ use crate::peer_status::enable_command;
 /// The roles that a takeover would leave to an operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gaps {
-    /// The primaries of this Region that have replicas, but none in its standby.
+    /// The primaries of this Region that have no replica in its standby.
     uncovered: Listed<String>,
+    /// True if a primary of this Region depends on its standby, and a promotion would end that.
+    has_dependent_keys: bool,
     /// The roles that this Region would skip as a standby, by their owner.
     skipped: BTreeMap<Region, Listed<String>>,
 }
@@ -40,10 +42,14 @@ impl Gaps {
         let has_plans = standby.is_some() || !gaps.skipped.is_empty();
         for key in state.keys().take_while(|_| has_plans) {
             let Some(set) = &key.multi_region else { continue };
-            let is_shared = set.primary == *state.region() && !set.replicas.is_empty();
-            if is_shared && standby.is_some_and(|standby| !set.replicas.contains_key(standby)) {
+            // A key that is pending deletion can't be replicated, and needs no primary.
+            let needs_replica =
+                set.primary == *state.region() && key.state != KeyState::PendingDeletion;
+            if needs_replica && standby.is_some_and(|standby| !set.replicas.contains_key(standby)) {
                 gaps.uncovered.add(|| key.key_id.to_string());
             }
+            gaps.has_dependent_keys = gaps.has_dependent_keys
+                || (state.depends_on_standby(key.key_id) && state.can_promote(key.key_id).is_ok());
             if let Some(skipped) = gaps.skipped.get_mut(&set.primary)
                 && !state.would_take_over(key)
             {
@@ -68,6 +74,7 @@ impl Failover {
         FailoverStatus {
             is_protected: blocker.is_none(),
             blocker,
+            blocked_changes: self.blocked_changes(gaps.has_dependent_keys),
             standby_for: state.watches().map(standby_status).collect(),
             plan: state.active_plan().map(|own| self.plan_status(own, gaps.uncovered)),
             refused_decisions: outdated + self.refused_decisions.load(Ordering::Relaxed),
@@ -88,16 +95,20 @@ impl Failover {
                 Some(own) if own.phase == Phase::Restored => {
                     "its failover plan was disabled by a restore".into()
                 }
-                None if refusal.is_some() => {
-                    format!("the failover plan in [failover] hasn't taken effect{reason}")
-                }
+                None if refusal.is_some() => format!(
+                    "the failover plan in [failover] hasn't taken effect{reason} If its standby or \
+                     witness is gone for good, change or delete that section and reload the nodes"
+                ),
                 Some(_) | None => "it has no failover plan".to_owned(),
             });
         };
         if let Some(obstacle) = self.obstacle() {
             return Some(format!("{obstacle}; see its standby's status for details"));
         }
-        let standby = &own.plan.terms.standby;
+        let Terms { standby, witness, .. } = &own.plan.terms;
+        if state.has_removed(witness) {
+            return Some(format!("its failover plan can't work, {}", without_witness(witness)));
+        }
         let blocker = self.peer_status(own).blocker(own, Instant::now());
         let unlinked =
             || (!self.is_linked(standby)).then(|| format!("it has no link to {standby}"));
@@ -212,12 +223,16 @@ impl Failover {
 fn interruption(state: &RegionState, terms: &Terms, reason: &str) -> String {
     let witness = &terms.witness;
     if state.has_removed(witness) {
-        return format!(
-            "its failover plan can't resume, because the witness {witness} has left the cluster; \
-             run `meridian failover enable` with another witness, or `meridian failover disable`"
-        );
+        return format!("its failover plan can't resume, {}", without_witness(witness));
     }
     format!("its failover plan was interrupted, and will resume automatically{reason}")
+}
+
+fn without_witness(witness: &Region) -> String {
+    format!(
+        "because the witness {witness} has left the cluster; run `meridian failover enable` with \
+         another witness, or `meridian failover disable`"
+    )
 }
 
 /// A standby would inherit these problems with the data.

@@ -419,14 +419,16 @@ pub enum OwnerChange {
     Resume(Plan),
     /// Gives up an interrupted plan. Also uses up the approvals for the end of a plan.
     Abandon,
+    /// Takes roles that an operator has just promoted out of the plan, until the next offer.
+    Exempt(Vec<Role>),
 }
 
 impl PlanChange {
     /// Returns the storage format that introduced this change.
     pub(crate) const fn format(&self) -> u8 {
-        use OwnerChange::{Abandon, Interrupt, Resume};
+        use OwnerChange::{Abandon, Exempt, Interrupt, Resume};
         match self {
-            Self::Owner(Interrupt(..) | Resume(_) | Abandon)
+            Self::Owner(Interrupt(..) | Resume(_) | Abandon | Exempt(_))
             | Self::Witness(WitnessChange::NoteAcknowledged(..)) => OWNERSHIP_FORMAT,
             Self::Owner(_) | Self::Standby(_) | Self::Witness(_) | Self::Forget(_) => PLAN_FORMAT,
         }

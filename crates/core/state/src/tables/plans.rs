@@ -21,11 +21,19 @@ const TAKEOVERS_MAX: u32 = 4;
 /// The state of the plan before a shared change. It decides later whether that is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket {
-    role: Role,
+    subject: Subject,
     was_covered: bool,
     was_replaced: bool,
     replaced_in: u64,
-    generation: u32,
+}
+
+/// The data that a shared change affects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Subject {
+    /// A role, and its generation before the change.
+    Role(Role, u32),
+    /// The revocations, to which every Region can add.
+    Revocations,
 }
 
 /// The decision about a committed change.
@@ -220,6 +228,26 @@ impl RegionState {
         self.tables.unsettled.contains(&(owner.clone(), role))
     }
 
+    /// Returns whether an operator has promoted this role here while the standby was out of reach.
+    /// The plan doesn't cover it until the next offer.
+    pub(crate) fn is_exempt(&self, role: Role) -> bool {
+        self.is_unsettled(self.region(), role)
+    }
+
+    /// Returns whether any role is exempt from the plan of this Region.
+    #[must_use]
+    pub fn has_exempt_roles(&self) -> bool {
+        self.unsettled(self.region()).next().is_some()
+    }
+
+    /// Returns whether this is a primary key that the standby could take over, or has taken over
+    /// without this Region knowing.
+    #[must_use]
+    pub fn depends_on_standby(&self, key_id: KeyId) -> bool {
+        self.has_set_records()
+            && self.plan_for(Role::Primary(key_id)).is_some_and(|own| own.phase != Phase::Alone)
+    }
+
     /// Returns whether a takeover from the Region of its primary would promote this replica.
     #[must_use]
     pub fn would_take_over(&self, key: &KeyRecord) -> bool {
@@ -243,7 +271,14 @@ impl RegionState {
     /// Returns the plan of this Region if it covers the role, and the Region has that role.
     #[must_use]
     pub fn plan_for(&self, role: Role) -> Option<&OwnPlan> {
-        self.active_plan().filter(|own| self.covers(&own.plan.terms, role))
+        self.active_plan().filter(|own| self.covers(&own.plan.terms, role) && !self.is_exempt(role))
+    }
+
+    /// Returns the plan that covers this Region's revocations. Outside of the identity home too, a
+    /// revocation would be lost with its Region if no other one had it.
+    #[must_use]
+    pub fn plan_for_revocations(&self) -> Option<&OwnPlan> {
+        self.active_plan().filter(|_| !self.is_exempt(Role::IdentityHome))
     }
 
     /// Returns the standby without which no change of this role may be acknowledged, if its plan
@@ -276,14 +311,16 @@ impl RegionState {
     /// Returns whether this Region was restored, and its standby may have taken the home since.
     #[must_use]
     pub fn may_have_lost_home(&self) -> bool {
-        self.own_plan()
-            .is_some_and(|own| own.phase == Phase::Restored && self.awaits(&own.plan.terms.standby))
+        let awaits_standby =
+            |own: &OwnPlan| own.phase == Phase::Restored && self.awaits(&own.plan.terms.standby);
+        self.own_plan().is_some_and(awaits_standby) && !self.is_exempt(Role::IdentityHome)
     }
 
     /// Returns whether a covered role is being handed over. That request can be repeated.
     fn is_handing_over_covered(&self, role: Role) -> bool {
         let (Role::Primary(key_id), Some(own)) = (role, self.active_plan()) else { return false };
         let key = self.key(key_id).filter(|key| key.state == KeyState::Updating);
+        let key = key.filter(|_| !self.is_exempt(role));
         key.and_then(|key| key.multi_region.as_ref())
             .is_some_and(|set| set.regions().any(|region| *region == own.plan.terms.standby))
     }
@@ -291,27 +328,49 @@ impl RegionState {
     /// Returns the ticket for a change of `role` that is proposed now.
     #[must_use]
     pub fn ticket(&self, role: Role) -> Ticket {
+        let is_covered = self.plan_for(role).is_some() || self.is_handing_over_covered(role);
+        self.ticket_for(Subject::Role(role, self.generation(role)), is_covered)
+    }
+
+    /// Returns the ticket for a revocation that is proposed now.
+    #[must_use]
+    pub fn revocation_ticket(&self) -> Ticket {
+        self.ticket_for(Subject::Revocations, self.plan_for_revocations().is_some())
+    }
+
+    fn ticket_for(&self, subject: Subject, was_covered: bool) -> Ticket {
         Ticket {
-            role,
-            was_covered: self.plan_for(role).is_some() || self.is_handing_over_covered(role),
+            subject,
+            was_covered,
             was_replaced: self.own_plan().is_some_and(OwnPlan::is_replaced),
             replaced_in: self.own_plan().map_or(0, |own| own.replaced_in),
-            generation: self.generation(role),
         }
     }
 
     /// Decides about a change that is applied in this state. (model: `is_confirmed`)
     #[must_use]
     pub fn acknowledgement(&self, ticket: Ticket) -> Acknowledgement<'_> {
-        if self.missing_standby_for(ticket.role).is_some() {
+        let (plan, lacks_standby, is_overruled) = match ticket.subject {
+            Subject::Role(role, generation) => (
+                self.plan_for(role),
+                self.missing_standby_for(role).is_some(),
+                // The copy of a takeover can arrive before the decision of the witness.
+                ticket.was_covered && generation < self.generation(role),
+            ),
+            Subject::Revocations => (
+                self.plan_for_revocations(),
+                self.may_have_lost_home()
+                    || self.interrupted_plan().is_some_and(|plan| plan.terms.requires_standby),
+                false, // no copy undoes a revocation
+            ),
+        };
+        if lacks_standby {
             return Acknowledgement::Withheld;
         }
-        let is_covered = ticket.was_covered || self.plan_for(ticket.role).is_some();
+        let is_covered = ticket.was_covered || plan.is_some();
         let Some(own) = self.own_plan().filter(|_| is_covered) else {
             return Acknowledgement::Granted;
         };
-        // The copy of a takeover can arrive before the decision of the witness.
-        let is_overruled = ticket.was_covered && ticket.generation < self.generation(ticket.role);
         if is_overruled || ticket.was_replaced || ticket.replaced_in != own.replaced_in {
             return Acknowledgement::Withheld;
         }

@@ -101,7 +101,7 @@ pub(crate) fn check_promotable(
         matches!(
             state.set_blocker(key_id),
             Some(SetBlocker::Behind(_) | SetBlocker::PossiblyReplaced(_))
-        )
+        ) || state.depends_on_standby(key_id)
     };
     if set.role(state.region()) == MultiRegionKeyType::Primary && !is_waiting() && !is_signed() {
         return Err(PromoteRefusal::AlreadyPrimary);

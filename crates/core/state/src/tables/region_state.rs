@@ -520,10 +520,7 @@ impl RegionState {
     }
 
     /// Returns all keys after `after`, in the order of their ids.
-    pub(crate) fn keys_after(
-        &self,
-        after: Option<KeyId>,
-    ) -> impl Iterator<Item = &Arc<KeyRecord>> + '_ {
+    pub fn keys_after(&self, after: Option<KeyId>) -> impl Iterator<Item = &Arc<KeyRecord>> + '_ {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.tables.keys.rows.range((start, Bound::Unbounded)).map(|(_, key)| key)
     }

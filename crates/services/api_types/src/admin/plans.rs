@@ -16,6 +16,9 @@ pub struct FailoverStatus {
     /// The reason why it would not.
     #[serde(rename = "obstacle")]
     pub blocker: Option<String>,
+    /// Why the plan makes this Region refuse shared changes now, and what ends that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_changes: Option<String>,
     /// The plan of this Region.
     pub plan: Option<PlanStatus>,
     /// The Regions whose standby this one is.
@@ -47,7 +50,7 @@ pub struct PlanStatus {
     /// True if a certificate in one of the standby's chains has expired, so clients may refuse it.
     #[serde(default)]
     pub standby_has_expired_certificate: bool,
-    /// The primary keys with replicas, but none in the standby.
+    /// The multi-Region primary keys without a replica in the standby.
     pub uncovered_keys: Listed<String>,
 }
 

@@ -12,6 +12,7 @@ use meridian_model::{ErrorCode, KeyId, KeyState, Region, ServiceError, Timestamp
 use meridian_state::operator::promotion::Inquiry;
 use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
 use meridian_state::records::command::Promote;
+use meridian_state::records::keys::KeyRecord;
 use meridian_state::records::lost_changes::{LostChange, LostIdentityChange};
 use meridian_state::records::promotion::Promotion;
 use meridian_state::records::signed_promotions::Role;
@@ -33,7 +34,9 @@ impl Admin {
         dry_run: bool,
     ) -> Result<Response, Rejected> {
         let after = after.map(parse_key_id).transpose()?;
-        let (page, next) = next_page(&self.node.state(), keys, after)?;
+        let lost_standby = Box::pin(self.node.failover()?.lost_standby()).await;
+        let selection = Selection { keys, lost_standby: lost_standby.as_ref() };
+        let (page, next) = selection.next_page(&self.node.state(), after)?;
         if let Some(key_id) = page.first() {
             self.require_newest_data(Role::Primary(*key_id)).await?;
         }
@@ -47,14 +50,14 @@ impl Admin {
         }
         // The first page checks all keys, so that a refusal doesn't leave half of them promoted.
         let checked: Vec<KeyId> = match after {
-            None => selection(&self.node.state(), keys, None)?.collect(),
+            None => selection.keys(&self.node.state(), None)?.collect(),
             Some(_) => page.clone(),
         };
         Box::pin(self.require_no_unadmitted_keys(operator, &checked)).await?;
         // A fetched copy may show that another Region has become the primary.
         let state = self.node.state();
         let still_selected =
-            selection(&state, keys, after)?.take_while(|key_id| Some(key_id) <= page.last());
+            selection.keys(&state, after)?.take_while(|key_id| Some(key_id) <= page.last());
         let page: Vec<KeyId> =
             still_selected.filter(|key_id| page.binary_search(key_id).is_ok()).collect();
         let promotions: Vec<Promotion> = if dry_run {
@@ -72,6 +75,9 @@ impl Admin {
             let CommandResult::Promoted(promotions) = committed.result else {
                 return Err(ServiceError::outcome_unknown().into());
             };
+            let promoted = promotions.iter().filter(|promotion| promotion.result.is_ok());
+            let roles = promoted.map(|promotion| Role::Primary(promotion.key_id)).collect();
+            Box::pin(self.node.failover()?.exempt_promoted(roles)).await?;
             promotions
         };
         let signed_at = dry_run.then(|| state.clock().max(self.node.now()));
@@ -179,44 +185,69 @@ impl Admin {
     }
 }
 
-/// Returns the next page of the selected keys, and the key ID after which the page that follows
-/// starts.
-fn next_page(
-    state: &RegionState,
-    keys: &PromotedKeys,
-    after: Option<KeyId>,
-) -> Result<(Vec<KeyId>, Option<KeyId>), ServiceError> {
-    let mut selected = selection(state, keys, after)?;
-    let page: Vec<KeyId> = selected.by_ref().take(PROMOTIONS_PER_COMMAND).collect();
-    let next = selected.next().and(page.last().copied());
-    Ok((page, next))
+/// The keys that an operator wants to promote.
+#[derive(Clone, Copy)]
+struct Selection<'a> {
+    keys: &'a PromotedKeys,
+    /// This Region's standby, if it is out of reach and may have taken over.
+    lost_standby: Option<&'a Region>,
 }
 
-fn selection<'a>(
-    state: &'a RegionState,
-    keys: &'a PromotedKeys,
-    after: Option<KeyId>,
-) -> Result<Box<dyn Iterator<Item = KeyId> + Send + 'a>, ServiceError> {
-    Ok(match keys {
-        PromotedKeys::Sets(sets) => {
-            let sets: BTreeSet<KeyId> =
-                sets.iter().map(|set| parse_key_id(set)).collect::<Result<_, _>>()?;
-            Box::new(
-                sets.into_iter().filter(move |key_id| after.is_none_or(|after| *key_id > after)),
-            )
+impl<'a> Selection<'a> {
+    /// Returns the next page of the keys, and the key ID after which the page that follows starts.
+    fn next_page(
+        self,
+        state: &'a RegionState,
+        after: Option<KeyId>,
+    ) -> Result<(Vec<KeyId>, Option<KeyId>), ServiceError> {
+        let mut selected = self.keys(state, after)?;
+        let page: Vec<KeyId> = selected.by_ref().take(PROMOTIONS_PER_COMMAND).collect();
+        let next = selected.next().and(page.last().copied());
+        Ok((page, next))
+    }
+
+    fn keys(
+        self,
+        state: &'a RegionState,
+        after: Option<KeyId>,
+    ) -> Result<Box<dyn Iterator<Item = KeyId> + Send + 'a>, ServiceError> {
+        Ok(match self.keys {
+            PromotedKeys::Sets(sets) => {
+                let sets: BTreeSet<KeyId> =
+                    sets.iter().map(|set| parse_key_id(set)).collect::<Result<_, _>>()?;
+                Box::new(sets.into_iter().filter(move |key_id| Some(*key_id) > after))
+            }
+            PromotedKeys::From(region) if region == state.region() => {
+                let message = format!("{region} is this Region. Specify the Region that was lost.");
+                return Err(ServiceError::new(ErrorCode::Validation, message));
+            }
+            PromotedKeys::From(_) | PromotedKeys::All => {
+                let keys = state.keys_after(after).filter(move |key| self.includes(state, key));
+                Box::new(keys.map(|key| key.key_id))
+            }
+            PromotedKeys::Orphans => {
+                Box::new(state.orphans().filter(move |key_id| Some(*key_id) > after))
+            }
+        })
+    }
+
+    /// Returns whether the primary of `key` is, or may be, in a Region that the operator has named.
+    fn includes(self, state: &RegionState, key: &KeyRecord) -> bool {
+        let Some(set) = &key.multi_region else { return false };
+        let primary = if set.primary == *state.region() {
+            // The standby may have been lost before this Region heard which keys it took over.
+            self.lost_standby.filter(|_| {
+                state.depends_on_standby(key.key_id) && state.can_promote(key.key_id).is_ok()
+            })
+        } else {
+            Some(&set.primary)
+        };
+        match self.keys {
+            PromotedKeys::From(lost) => primary == Some(lost),
+            PromotedKeys::All => primary.is_some(),
+            PromotedKeys::Sets(_) | PromotedKeys::Orphans => false,
         }
-        PromotedKeys::From(region) if region == state.region() => {
-            let message = format!("{region} is this Region. Specify the Region that was lost.");
-            return Err(ServiceError::new(ErrorCode::Validation, message));
-        }
-        PromotedKeys::From(region) => {
-            Box::new(state.promotable(Some(region), after).map(|key| key.key_id))
-        }
-        PromotedKeys::All => Box::new(state.promotable(None, after).map(|key| key.key_id)),
-        PromotedKeys::Orphans => {
-            Box::new(state.orphans().filter(move |key_id| Some(*key_id) > after))
-        }
-    })
+    }
 }
 
 fn promoted_key(
@@ -282,6 +313,14 @@ pub(super) fn lost_identity(change: &LostIdentityChange) -> LostIdentity {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn next_page(
+        state: &RegionState,
+        keys: &PromotedKeys,
+        after: Option<KeyId>,
+    ) -> Result<(Vec<KeyId>, Option<KeyId>), ServiceError> {
+        Selection { keys, lost_standby: None }.next_page(state, after)
+    }
 
     #[test]
     fn a_region_without_replicas_has_nothing_to_promote() {

@@ -323,7 +323,7 @@ fn encode_failover(encoder: &mut DescriptorEncoder<'_>, status: &FailoverStatus)
         ),
         (
             "failover_uncovered_keys",
-            "Primary keys that have replicas, but none in the standby",
+            "Multi-Region primary keys without a replica in the standby",
             plan.map_or(0, |plan| plan.uncovered_keys.count),
         ),
         (

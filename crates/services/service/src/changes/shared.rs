@@ -19,14 +19,12 @@ const GREETING_TIME: Duration = Duration::from_millis(3_200);
 impl NodeContext {
     /// Commits the command of a client or an operator, and waits for the standby if it is shared.
     pub(crate) async fn commit_shared(&self, op: Op) -> Result<Committed, Rejected> {
-        let state = self.state();
-        let Some(role) = state.shared_role(&op) else { return self.commit_prepared(op).await };
+        let Some(role) = self.state().shared_role(&op) else {
+            return self.commit_prepared(op).await;
+        };
         if matches!(&op, Op::Identity(it) if matches!(**it, IdentityChange::DeleteAccessKey { .. }))
         {
-            let committed = self.commit(op).await?;
-            // A revocation must work in every state, and no takeover undoes it.
-            let _is_confirmed = Box::pin(self.failover()?.confirm(state.ticket(role))).await;
-            return Ok(committed);
+            return Box::pin(self.confirmed_revocation(self.commit(op))).await;
         }
         Box::pin(self.confirmed(role, self.commit_prepared(op))).await
     }
@@ -58,6 +56,22 @@ impl NodeContext {
         let result = change.await;
         if result.as_ref().err().is_none_or(Rejected::depends_on_state) {
             self.failover()?.confirm(ticket).await?;
+        }
+        result
+    }
+
+    /// Makes a revocation in any state of the plan, and returns its result after the confirmation.
+    ///
+    /// A refusal waits too. The retry of an unconfirmed deletion finds no access key, and its
+    /// caller would take `NoSuchEntity` to mean that the key is gone everywhere.
+    pub(crate) async fn confirmed_revocation<T>(
+        &self,
+        revocation: impl Future<Output = Result<T, Rejected>>,
+    ) -> Result<T, Rejected> {
+        let ticket = self.state().revocation_ticket();
+        let result = revocation.await;
+        if result.as_ref().err().is_none_or(Rejected::depends_on_state) {
+            self.failover()?.confirm_revocations(ticket).await?;
         }
         result
     }

@@ -3,14 +3,14 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`owner`] | the beginning and end of a plan, offers, releases |
+//! | [`owner`] | the beginning and end of a plan, offers, releases, exemptions |
 //! | `standby` | joining a pairing, and the takeover |
 //! | `witness` | decisions |
 //! | `mandates` | takeovers in clusters that require signatures |
 //!
-//! Always true: a takeover contains every change that the owner has acknowledged. No rule depends
-//! on time. The module `failover` of the crate `meridian-protocol-model` specifies this; "model:"
-//! names the action there.
+//! Always true: a takeover contains every change that the owner has acknowledged, unless an operator
+//! has forced a promotion. No rule depends on time. The module `failover` of the crate
+//! `meridian-protocol-model` specifies this; "model:" names the action there.
 
 pub(crate) mod mandates;
 pub mod owner;
@@ -94,6 +94,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>) {
     for case in state.cases() {
         witness::remove_case(draft, &case.plan.terms.owner);
     }
+    owner::end_exemptions(draft);
     if let Some(own) = state.active_plan() {
         end_in_doubt(draft, own, Phase::Restored);
         resume_later(draft, own);

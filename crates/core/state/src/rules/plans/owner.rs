@@ -14,7 +14,7 @@ use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::home;
 use crate::rules::key_sets::primary;
-use crate::rules::plans::{invalid, mandates, overtaken, record, resume_later};
+use crate::rules::plans::{invalid, mandates, overtaken, record, resume_later, standby};
 use crate::tables::identity_home::HomeBlocker;
 use crate::tables::region_state::RegionState;
 use crate::tables::sums;
@@ -36,6 +36,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &OwnerChange) -> Outcome {
         OwnerChange::Interrupt(serial, consent) => interrupt(draft, own?, *serial, *consent)?,
         OwnerChange::Resume(plan) => resume(draft, plan)?,
         OwnerChange::Abandon => draft.changes.push(Change::Delete(RowId::InterruptedPlan)),
+        OwnerChange::Exempt(roles) => exempt(draft, roles),
     }
     Ok(CommandResult::Nothing)
 }
@@ -106,6 +107,7 @@ fn enable(draft: &mut Draft<'_>, plan: &Plan) -> Result<(), ServiceError> {
         was_signed: plan.signed.is_some() || former.is_some_and(|it| it.was_signed),
         is_in_doubt: former.is_some_and(|it| it.is_in_doubt),
     };
+    end_exemptions(draft);
     enter(draft, own);
     Ok(())
 }
@@ -155,6 +157,20 @@ fn resume(draft: &mut Draft<'_>, plan: &Plan) -> Result<(), ServiceError> {
     enable(draft, plan)
 }
 
+/// Lets promoted roles change without the standby. Their new generation outranks any takeover from
+/// the copies that the standby had before the promotion.
+fn exempt(draft: &mut Draft<'_>, roles: &[Role]) {
+    let here = draft.state.region();
+    for role in roles {
+        draft.put(Row::Unsettled((here.clone(), *role)));
+    }
+}
+
+pub(super) fn end_exemptions(draft: &mut Draft<'_>) {
+    let state = draft.state;
+    standby::settle(draft, state.region());
+}
+
 /// Sends the offer behind all changes to the roles. (model: `offer`)
 fn offer(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) -> Result<(), ServiceError> {
     let state = draft.state;
@@ -182,6 +198,8 @@ fn offer(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) -> Result<(), Servi
         PlanMessage::Pair { serial, pairing, sum: state.sum_for(standby) }
     };
     draft.send(standby, message.into());
+    // A standby that joins has every change until now, and relies on confirming the later ones.
+    end_exemptions(draft);
     let phase = if own.is_replaced() { Phase::Returning } else { Phase::Paired };
     let offered = OwnPlan { pairing, phase, offers: own.offers + 1, ..own.clone() };
     if phase == own.phase {

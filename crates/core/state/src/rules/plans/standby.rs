@@ -83,7 +83,7 @@ pub(super) fn remove_watch(draft: &mut Draft<'_>, owner: &Region) {
     draft.changes.push(Change::Delete(RowId::Watch(owner.clone())));
 }
 
-fn settle(draft: &mut Draft<'_>, owner: &Region) {
+pub(super) fn settle(draft: &mut Draft<'_>, owner: &Region) {
     let rows = draft.state.unsettled(owner).map(|role| RowId::Unsettled(owner.clone(), role));
     draft.changes.extend(rows.map(Change::Delete));
 }
