@@ -1,4 +1,5 @@
-# Automatic failover for the cluster of docker-compose.yml; see docs/operation/automatic-failover.md.
+# Turns on automatic failover in a cluster whose volumes were created by version 0.4.0 or earlier. A new cluster of
+# docker-compose.yml has it anyway; see docs/operation/automatic-failover.md.
 #
 #   docker compose -f deploy/docker-compose.yml -f deploy/docker-compose.failover.yml up
 #

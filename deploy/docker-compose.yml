@@ -9,6 +9,7 @@
 # `init` creates the files of the deployment (docs/operation/deployment.md). If it runs again, it changes
 # nothing. Each node can read only its own folder. The key of the CA and the private recovery key are in a volume
 # that no node mounts. The Regions store each other's backups in their nodes' data volumes.
+# Failover is automatic: each Region's standby is the next one in --regions (docs/operation/automatic-failover.md).
 #
 # Do not use this file in production: the access key `test` has all rights, every client may cause faults, root keys are
 # in readable files (seal "file"), and clients use plain HTTP. Ports are therefore published on 127.0.0.1 only.

@@ -89,6 +89,7 @@ impl Cluster {
             "init",
             "--danger-test-deployment",
             "--plain-http",
+            "--failover=false", // scenarios promote a Region themselves
             "--directory",
             &directory,
             "--regions",

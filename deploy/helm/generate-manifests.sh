@@ -8,13 +8,12 @@ here=$(dirname "$0")
 output=${1:-$here/../kubernetes}
 [ $# -eq 0 ] || shift
 
-# Renders the chart with the given options. Removes the annotations that only Helm reads, and the
-# argument that the witness component would contradict.
+# Renders the chart with the given options. Removes the annotations that only Helm reads.
 render() {
     rendered=$(helm template "$here/meridian" --namespace=meridian --kube-version=1.31.0 \
         --set=passphraseSecret=meridian-passphrase "$@")
     printf '%s\n' "$rendered" | sed -e '/^# Source: /d' -e '/^$/d' \
-        -e '/^  annotations:$/d' -e '/^    helm\.sh\//d' -e '/- --failover=false$/d'
+        -e '/^  annotations:$/d' -e '/^    helm\.sh\//d'
 }
 
 # Writes a header and the output of a command to a file, unless the command fails.

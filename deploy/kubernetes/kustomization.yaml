@@ -3,7 +3,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [cluster.yaml, gateway.yaml, us-east-1, eu-west-1]
-# For automatic failover, with a witness:
+# Three or more Regions get automatic failover by default. Two need a witness for that:
 # components: [witness]
 images:
   - {name: meridian, newName: meridian, newTag: 0.5.0}  # newName: the image in your registry

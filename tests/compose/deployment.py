@@ -14,6 +14,7 @@ import tarfile
 import boto3
 import botocore.config
 import botocore.exceptions
+import yaml
 from botocore.client import BaseClient
 
 from local_cluster import is_ready
@@ -26,9 +27,10 @@ START_SECONDS = 180
 
 
 class Deployment:
-    """Three Regions of three nodes in containers."""
+    """Three Regions of three nodes in containers. Failover is manual, unless a test asks for the default."""
 
-    def __init__(self):
+    def __init__(self, *, default_failover=False):
+        self.default_failover = default_failover
         self.project = f"meridian-test-{os.getpid()}"
         # The file runs with its defaults, except for the name of the image and the ports.
         self.environment = {
@@ -61,6 +63,8 @@ class Deployment:
 
     def start(self):
         """Starts everything that does not run and waits until every node is ready."""
+        if self.credentials is None:
+            self.choose_failover()
         self.compose("up", "--detach", "--no-build")
         self.containers.clear()
         for region in REGIONS:
@@ -68,6 +72,12 @@ class Deployment:
         self.credentials = self.read_credentials()
         for region in REGIONS:
             wait_until(lambda region=region: self.knows_administrator(region), f"the administrator in {region}", START_SECONDS)
+
+    def choose_failover(self):
+        """Creates the files for manual failover. The service `init` then finds and keeps them."""
+        if not self.default_failover:
+            arguments = yaml.safe_load(FILE.read_text())["services"]["init"]["command"]
+            self.compose("run", "--rm", "-T", "init", *arguments, "--failover=false")
 
     def stop(self):
         """Removes containers, networks and volumes."""

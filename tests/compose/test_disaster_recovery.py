@@ -36,8 +36,8 @@ meridian() {
 
 
 @pytest.fixture
-def containers() -> Iterator[Deployment]:
-    own = Deployment()
+def containers(request: pytest.FixtureRequest) -> Iterator[Deployment]:
+    own = Deployment(**getattr(request, "param", {}))
     own.project += "-disasters"
     try:
         own.start()
@@ -151,6 +151,7 @@ def forget_passphrase(own: Deployment) -> None:
     wait_until(lambda: "it is sealed" in own.run(status, check=False), "the sealed node")
 
 
+@pytest.mark.parametrize("containers", [{"default_failover": True}], ids=["default"], indirect=True)
 def test_a_region_that_lost_its_volumes_gets_its_newest_key_back(
     containers: Deployment, tmp_path: pathlib.Path
 ) -> None:
@@ -225,6 +226,7 @@ def test_every_procedure(containers: Deployment, tmp_path: pathlib.Path) -> None
     assert_recovered(own, messages)
 
     own.stop()
+    own.choose_failover()
     own.compose("up", "init")
     follow(own, tmp_path, "Rebuild the whole cluster")
     assert_recovered(own, messages)

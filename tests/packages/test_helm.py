@@ -76,6 +76,17 @@ def test_lint(region: str) -> None:
 
 
 @pytest.mark.parametrize(
+    ("value", "flags"), [(None, []), ("manual", ["--failover=false"]), ("regions", ["--failover"])]
+)
+def test_only_a_chosen_kind_of_failover_overrides_the_default(value: str | None, flags: list[str]) -> None:
+    require("helm")
+    chosen = f",failover={value}" if value else ""
+    values = f"--set=regions={{{US},{EU},{THIRD}}},passphraseSecret=seal{chosen}"
+    rendered = run("helm", "template", CHART, "--kube-version=1.31.0", values)
+    assert re.findall(r"- (--failover\S*)", rendered) == flags
+
+
+@pytest.mark.parametrize(
     ("values", "reason"),
     [
         ("nodesPerRegoin=3", "nodesPerRegoin"),

@@ -52,10 +52,12 @@ restore:
   # Additional arguments for `meridian node restore`, such as --new-cluster or --dry-run.
   arguments: []
 
+# "":      a new deployment with three or more Regions gets `regions`, and a smaller one `manual`.
+#          An existing deployment keeps what it has.
 # manual:  an operator decides when another Region takes over.
 # witness: automatic failover, with a witness as the tie-breaker. Install it with region=witness.
 # regions: automatic failover between three or more Regions, which are each other's witnesses.
-failover: manual
+failover: ""
 
 image:
   repository: meridian

@@ -3,6 +3,7 @@
 import json
 import pathlib
 import shlex
+import shutil
 import tomllib
 
 import pytest
@@ -168,7 +169,42 @@ def test_failover_is_recorded_until_it_is_turned_off(tmp_path: pathlib.Path) -> 
     assert settings(tmp_path, WEST)["failover"]["after_seconds"] == 40
     assert settings(tmp_path, WEST)["witnesses"][0]["members"][0]["address"] == "judge.test:7700"
     init(tmp_path, [*regions, WEST, "sa-east-1"], "--failover=false")
-    assert "failover" not in settings(tmp_path, "sa-east-1")
+    assert standbys(tmp_path, *regions, WEST, "sa-east-1") == [None] * 4
+
+
+def standbys(files: pathlib.Path, *regions: str) -> list[str | None]:
+    return [settings(files, region).get("failover", {}).get("standby") for region in regions]
+
+
+def test_three_new_regions_get_failover_plans(tmp_path: pathlib.Path) -> None:
+    regions = [REGION, EU, WEST]
+    assert "Automatic failover is configured" in init(tmp_path, regions, TEST, CUSTOM[0])
+    assert standbys(tmp_path, *regions) == [EU, WEST, REGION]
+    init(tmp_path, [*regions, "sa-east-1"], "--nodes-per-region=2")
+    assert standbys(tmp_path, *regions, "sa-east-1") == [EU, WEST, REGION, REGION]
+    added = tomllib.loads((tmp_path / WEST / "node-2/meridian.toml").read_text())
+    assert added["failover"] == settings(tmp_path, WEST)["failover"]
+    init(tmp_path, [REGION, EU])  # as after the removal of the other two
+    assert not (tmp_path / "meridian-witness-1").exists()
+
+
+def test_signed_promotions_leave_the_failover_plans_to_an_operator(tmp_path: pathlib.Path) -> None:
+    output = init(tmp_path, [REGION, EU, WEST], TEST, "--require-signed-promotions")
+    assert f"meridian failover enable --region {REGION} --standby {EU} --witness {WEST}" in output
+    assert standbys(tmp_path, REGION, EU, WEST) == [None] * 3
+
+
+@pytest.mark.parametrize("kept", ["everything", "no record", "only the CA"])
+def test_an_existing_deployment_keeps_manual_failover(tmp_path: pathlib.Path, kept: str) -> None:
+    regions = [REGION, EU, WEST]
+    init(tmp_path, regions, TEST, "--failover=false")
+    if kept != "everything":
+        forget_arguments(tmp_path)
+    if kept == "only the CA":
+        for region in regions:
+            shutil.rmtree(tmp_path / region)
+    assert "failover" not in init(tmp_path, [*regions, "sa-east-1"], TEST).replace(str(tmp_path), "")
+    assert standbys(tmp_path, *regions, "sa-east-1") == [None] * 4
 
 
 @pytest.mark.parametrize("is_sealed", [True, False])

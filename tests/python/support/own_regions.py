@@ -114,9 +114,20 @@ def error_of(call) -> str | None:
 
 
 def initialized(
-    folder: pathlib.Path, names: Sequence[str], nodes: int, admin: str, *options: str
+    folder: pathlib.Path,
+    names: Sequence[str],
+    nodes: int,
+    admin: str,
+    *options: str,
+    default_failover: bool = False,
 ) -> list[OwnRegion]:
-    """Creates the files. `admin` are lines for the section of that name."""
+    """Creates the files. `admin` are lines for the section of that name.
+
+    Failover is manual, unless `options` has `--failover` or the test asks for the default.
+    """
+    # Version 0.4.0, which needs no flag for the seal, has manual failover anyway.
+    if without_seal(binary()) and not default_failover and "--failover" not in options:
+        options += ("--failover=false",)
     files = folder / "deployment"
     shape = [f"--regions={','.join(names)}", f"--nodes-per-region={nodes}", "--data-dir=data"]
     places = ["--address={region}-{node}:7700", f"--directory={files}", "--plain-http"]

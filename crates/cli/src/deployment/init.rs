@@ -81,8 +81,8 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "api_names")]
     plain_http: bool,
     /// Enable automatic failover, with each Region using the next one in the list as its standby.
-    /// With only two Regions, a witness is added. Later runs keep this choice, until you pass
-    /// --failover=false.
+    /// This is the default for a new deployment with three or more Regions, unless you pass
+    /// --failover=false. With only two Regions, a witness is added. Later runs keep the choice.
     #[arg(long, value_name = "BOOL")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     failover: Option<bool>,
@@ -158,23 +158,22 @@ impl Arguments {
                 || former.require_signed_promotions,
             admin_listen: self.admin_listen.or(former.admin_listen),
             plain_http: self.plain_http || (former.plain_http && !wants_https),
-            failover: self.failover(former.failover),
+            failover: self.failover(former.failover)?,
             backups: self.backups()?.or(former.backups),
         })
     }
 
-    fn failover(&self, former: Option<FailoverInit>) -> Option<FailoverInit> {
-        let mut failover = match self.failover {
-            Some(true) => former.unwrap_or_default(),
-            Some(false) => return None,
-            // After the other Regions were removed, the last one has no standby.
-            None => former.filter(|_| self.regions.len() > 1)?,
+    fn failover(&self, former: Option<FailoverInit>) -> Result<Option<FailoverInit>> {
+        let mut failover = match (self.failover, former) {
+            (Some(true), former) => former.unwrap_or_default(),
+            (None, Some(former)) if former.applies_to(&self.directory, &self.regions)? => former,
+            (Some(false) | None, _) => return Ok(None),
         };
         failover.after_seconds = self.failover_after.unwrap_or(failover.after_seconds);
         if !self.witness_addresses.is_empty() {
             failover.witness_addresses.clone_from(&self.witness_addresses);
         }
-        Some(failover)
+        Ok(Some(failover))
     }
 
     fn seal(&self, settings: &Settings) -> Result<SealChoice> {
@@ -195,11 +194,14 @@ impl Arguments {
 
 pub(super) fn run(arguments: Arguments) -> Result<Output> {
     let directory = arguments.directory.clone();
-    let settings = arguments.settings(Settings::of(&directory)?)?;
+    let former = Settings::for_regions(&directory, &arguments.regions)?;
+    let ends_failover = former.failover.is_some() && arguments.failover == Some(false);
+    let settings = arguments.settings(former)?;
     let cluster = ClusterInit {
         seal: arguments.seal(&settings)?,
         settings,
         backup_changes: arguments.backups()?,
+        ends_failover,
         directory: arguments.directory,
         regions: arguments.regions,
         api_names: arguments.api_names,
@@ -255,6 +257,11 @@ fn changes_text(initialized: &Initialized) -> String {
              time",
             &initialized.redirected_backups,
         ),
+        (
+            "have no [failover] section. Copy each to its node, run `meridian node reload` there, \
+             and then run `meridian failover disable` in each Region",
+            &initialized.removed_plans,
+        ),
     ];
     let mut text = String::new();
     for (change, files) in changes.iter().filter(|(_, files)| !files.is_empty()) {
@@ -278,6 +285,10 @@ fn failover_text(
         let _ = write!(text, "\nRun the witness at {address}, outside the Regions:\n  {command}\n");
     }
     if !needs_enabling {
+        if !failover.plans.is_empty() {
+            text += "\nAutomatic failover is configured. `meridian status` shows each Region's \
+                     standby, where its multi-Region keys need a replica.\n";
+        }
         return text;
     }
     text += "\nTo enable automatic failover, run each command on a node in the Region that it \

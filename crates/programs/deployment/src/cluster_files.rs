@@ -2,8 +2,8 @@
 //! and the configuration of each node.
 //!
 //! Another run adds the missing files. It changes existing configurations only to list a new Region
-//! or witness in them or to redirect their backups, and existing root keys only to seal those that
-//! are in plaintext.
+//! or witness in them, to redirect their backups or to turn off automatic failover, and existing
+//! root keys only to seal those that are in plaintext.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -22,7 +22,7 @@ use crate::api_authority::{self, ApiAuthority};
 use crate::backups::Backups;
 use crate::certificates::{cluster_id, issue_node, load_or_make_ca, load_or_make_pem};
 use crate::error::{DeploymentError, Result};
-use crate::failover::{FailoverLayout, WITNESS_FILE};
+use crate::failover::{FailoverLayout, WITNESS_FILE, existing_plan_section, remove_plans};
 use crate::folder::NodeFolder;
 use crate::generated::Generated;
 use crate::members::{CONFIGURATION, GroupList, Members, edit};
@@ -45,6 +45,8 @@ pub struct ClusterInit {
     pub settings: Settings,
     /// The choices for backups that were made in this run. They apply to existing nodes too.
     pub backup_changes: Backups,
+    /// True if this run turns off automatic failover. That applies to existing nodes too.
+    pub ends_failover: bool,
     /// The protection of the root keys.
     pub seal: SealChoice,
     /// More hosts for the API certificates; `{region}` and `{node}` are replaced.
@@ -62,6 +64,8 @@ pub struct Initialized {
     pub changed_configurations: BTreeSet<PathBuf>,
     /// The existing configurations whose backups have another destination now.
     pub redirected_backups: BTreeSet<PathBuf>,
+    /// The existing configurations that no longer have a failover plan.
+    pub removed_plans: BTreeSet<PathBuf>,
     /// The existing Regions whose root keys were in plaintext, and are sealed now.
     pub sealed: Vec<Region>,
     /// The plans and the witness.
@@ -117,6 +121,9 @@ impl ClusterInit {
             SealChoice::Passphrase(given) => seal_root_keys(&self.directory, given)?,
             SealChoice::Plaintext | SealChoice::AsBefore { .. } => Vec::new(),
         };
+        // Before the record, because a retry would not know that failover had been on.
+        let regions_without_plans = if self.ends_failover { &self.regions[..] } else { &[] };
+        let removed_plans = remove_plans(&self.directory, regions_without_plans)?;
         self.settings.record(&self.directory)?;
         Generated::ADMINISTRATOR.prepare(&self.directory.join("admin"))?;
         let authority_folder = self.directory.join("ca");
@@ -161,6 +168,7 @@ impl ClusterInit {
             files_to_copy,
             changed_configurations,
             redirected_backups,
+            removed_plans,
             sealed,
             failover,
             needs_enabling,
@@ -399,7 +407,12 @@ impl ClusterInit {
         replace(&folder.join("root.key"), &region.root_key)?;
         let mut text = self.configuration(node, layout, &cluster_id, admin, region);
         text += &layout.failover.witness_section();
-        if !self.settings.require_signed_promotions {
+        let members = layout.members[&name.region].keys();
+        let peers = members.map(|node| NodeName { node: NodeId(*node), ..name.clone() });
+        let peer_folders: Vec<_> = peers.map(|peer| self.folder_of(&peer)).collect();
+        if let Some(section) = existing_plan_section(&peer_folders)? {
+            text += &section;
+        } else if !self.settings.require_signed_promotions {
             text += &layout.failover.plan_section(&name.region);
         }
         create(&folder.join(CONFIGURATION), text.as_bytes())

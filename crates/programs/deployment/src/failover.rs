@@ -1,7 +1,8 @@
 //! Automatic failover in a deployment: the plans in the configurations, and the files of a witness.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use figment::Figment;
 use figment::providers::{Format, Toml};
@@ -12,18 +13,25 @@ use meridian_state::records::plans::{AFTER_SECONDS, InvalidTerms, Terms};
 use meridian_system::private_files::replace;
 use meridian_system::time_text::DurationArgument;
 use serde::Deserialize;
+use toml_edit::{Item, Table};
 
 use crate::addresses::expand;
 use crate::certificates::issue_node;
 use crate::error::{DeploymentError, Result};
+use crate::existing::{node_folders, regions_with_nodes};
 use crate::folder::{Deployment, NodeFolder, folders};
 use crate::generated::Generated;
-use crate::members::Members;
+use crate::members::{CONFIGURATION, Members, edit, parse};
 use crate::new_files::create;
 use crate::quoting::toml_string;
 
 /// File name of the configuration of a witness.
 pub const WITNESS_FILE: &str = "witness.toml";
+
+/// The number of Regions from which they can be each other's witnesses.
+pub(crate) const REGIONS_WITHOUT_WITNESS_MIN: usize = 3;
+/// The section of a node's configuration with its Region's first plan.
+const SECTION: &str = "failover";
 
 /// The choices for the plans of a new cluster.
 #[derive(Clone, Debug, Deserialize)]
@@ -62,6 +70,19 @@ pub fn parse_after(text: &str) -> std::result::Result<u32, String> {
 }
 
 impl FailoverInit {
+    /// Returns whether these earlier choices still apply to `regions`. After a Region was removed,
+    /// the others may lack a standby, or a witness that no operator has asked for.
+    ///
+    /// # Errors
+    /// If `directory` cannot be read.
+    pub fn applies_to(&self, directory: &Path, regions: &[Region]) -> Result<bool> {
+        if regions.len() != 2 {
+            return Ok(regions.len() > 2);
+        }
+        let has_witness_files = directory.join(default_witness().as_str()).is_dir();
+        Ok(has_witness_files || !self.witness_addresses.is_empty() || awaits_witness(directory)?)
+    }
+
     pub(crate) fn layout(&self, regions: &[Region], template: &str) -> Result<FailoverLayout> {
         if regions.len() < 2 {
             return Err(DeploymentError::NoStandby);
@@ -71,7 +92,7 @@ impl FailoverInit {
         }
         let name = |node| NodeName { region: default_witness(), node: NodeId(node) };
         let mut witness: Vec<_> = (1..).map(name).zip(self.witness_addresses.clone()).collect();
-        if witness.is_empty() && regions.len() == 2 {
+        if witness.is_empty() && regions.len() < REGIONS_WITHOUT_WITNESS_MIN {
             witness.push((name(1), expand(template, &name(1))));
         }
         let party = witness.first().map(|(name, _)| &name.region);
@@ -154,6 +175,42 @@ impl FailoverLayout {
         );
         create(&folder.join(WITNESS_FILE), text.as_bytes())
     }
+}
+
+/// Returns whether a run may have been interrupted before the witness's files, which come last.
+fn awaits_witness(directory: &Path) -> Result<bool> {
+    let Some(region) = regions_with_nodes(directory)?.pop() else { return Ok(true) };
+    let Some(folder) = node_folders(directory, &region)?.pop() else { return Ok(true) };
+    Ok(parse(&folder)?.contains_key("witnesses"))
+}
+
+/// Returns the section `[failover]` of the first node in `folders` that has a configuration. An
+/// operator may have changed or deleted that section, and a Region's nodes must agree on it.
+pub(crate) fn existing_plan_section(folders: &[PathBuf]) -> Result<Option<String>> {
+    let Some(folder) = folders.iter().find(|it| it.join(CONFIGURATION).exists()) else {
+        return Ok(None);
+    };
+    let configuration = parse(folder)?;
+    let Some(plan) = configuration.get(SECTION).and_then(Item::as_table_like) else {
+        return Ok(Some(String::new()));
+    };
+    let settings: Table = plan.iter().map(|(name, item)| (name, item.clone())).collect();
+    Ok(Some(format!("\n[{SECTION}]\n{settings}")))
+}
+
+/// Deletes `[failover]` from the configurations of `regions`. Returns the files that had it.
+pub(crate) fn remove_plans(directory: &Path, regions: &[Region]) -> Result<BTreeSet<PathBuf>> {
+    let mut changed = BTreeSet::new();
+    for region in regions {
+        for folder in node_folders(directory, region)? {
+            let has_changed = edit(&folder, |configuration| {
+                configuration.remove(SECTION);
+                Ok(())
+            })?;
+            changed.extend(has_changed.then(|| folder.join(CONFIGURATION)));
+        }
+    }
+    Ok(changed)
 }
 
 impl Deployment {

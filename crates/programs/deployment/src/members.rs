@@ -155,7 +155,7 @@ fn elements(list: &Item) -> impl Iterator<Item = &Item> {
     (0..).map_while(|index: usize| list.get(index))
 }
 
-fn parse(folder: &Path) -> Result<DocumentMut> {
+pub(crate) fn parse(folder: &Path) -> Result<DocumentMut> {
     let file = folder.join(CONFIGURATION);
     let configuration: DocumentMut = read_text(&file)?.parse().map_err(|error: TomlError| {
         let mistake = without_content(&error.to_string());

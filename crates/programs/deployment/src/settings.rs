@@ -20,7 +20,8 @@ use toml_edit::{Array, DocumentMut, Item, Table, value};
 use crate::addresses::expand;
 use crate::backups::Backups;
 use crate::error::{DeploymentError, Result};
-use crate::failover::FailoverInit;
+use crate::existing::regions_with_nodes;
+use crate::failover::{FailoverInit, REGIONS_WITHOUT_WITNESS_MIN};
 use crate::folder::{Deployment, NodeFolder};
 use crate::generated::Generated;
 use crate::members::CONFIGURATION;
@@ -101,6 +102,21 @@ impl Settings {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the same, with the defaults that a new deployment gets for these Regions.
+    ///
+    /// # Errors
+    /// Those of [`Self::of`].
+    pub fn for_regions(directory: &Path, regions: &[Region]) -> Result<Self> {
+        let mut settings = Self::of(directory)?;
+        // A cluster may be running even if its nodes' files have been moved elsewhere.
+        let has_run = [RECORD, "admin.id"].iter().any(|it| directory.join("ca").join(it).exists());
+        let is_new = !has_run && regions_with_nodes(directory)?.is_empty();
+        if is_new && regions.len() >= REGIONS_WITHOUT_WITNESS_MIN {
+            settings.failover = Some(FailoverInit::default());
+        }
+        Ok(settings)
     }
 
     fn of_nodes(deployment: &Deployment) -> Result<Self> {
@@ -269,7 +285,7 @@ fn failover_of(deployment: &Deployment, nodes: &[Configured]) -> Result<Option<F
         deployment.witness_nodes()?.into_iter().map(|node| node.address).collect();
     let regions: BTreeSet<_> = deployment.nodes().iter().map(|node| &node.name.region).collect();
     let plan = nodes.iter().find_map(|node| node.failover.as_ref());
-    let are_regions_witnesses = plan.is_some() && regions.len() > 2;
+    let are_regions_witnesses = plan.is_some() && regions.len() >= REGIONS_WITHOUT_WITNESS_MIN;
     if witness_addresses.is_empty() && !are_regions_witnesses {
         return Ok(None);
     }

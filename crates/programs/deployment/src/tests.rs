@@ -20,6 +20,7 @@ fn east() -> Region {
 
 fn settings(directory: &Path) -> ClusterInit {
     ClusterInit {
+        ends_failover: false,
         directory: directory.to_owned(),
         regions: vec![east(), "eu-west-1".parse().unwrap()],
         settings: Settings { nodes_per_region: 2, ..Settings::default() },

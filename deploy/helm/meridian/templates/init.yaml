@@ -90,10 +90,10 @@ spec:
             {{- range $.Values.gateway.hosts }}
             - {{ printf "--gateway-name=%s" . | quote }}
             {{- end }}
-            {{- if ne $.Values.failover "manual" }}
-            - --failover
-            {{- else }}
+            {{- if eq $.Values.failover "manual" }}
             - --failover=false
+            {{- else if $.Values.failover }}
+            - --failover
             {{- end }}
             {{- if eq $.Values.failover "witness" }}
             - --witness={{ include "meridian.host" (list $ "witness" 1) }}:7700
