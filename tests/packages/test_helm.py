@@ -78,7 +78,7 @@ def test_lint(region: str) -> None:
 @pytest.mark.parametrize(
     ("value", "flags"), [(None, []), ("manual", ["--failover=false"]), ("regions", ["--failover"])]
 )
-def test_only_a_chosen_kind_of_failover_overrides_the_default(value: str | None, flags: list[str]) -> None:
+def test_only_a_chosen_failover_overrides_the_default(value: str | None, flags: list[str]) -> None:
     require("helm")
     chosen = f",failover={value}" if value else ""
     values = f"--set=regions={{{US},{EU},{THIRD}}},passphraseSecret=seal{chosen}"
