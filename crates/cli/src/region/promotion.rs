@@ -114,6 +114,11 @@ impl Arguments {
         if has_failed(&report.outcome.keys, &self.region, !self.selection.key_id.is_empty()) {
             return Ok(output.with_error("not every key could be promoted"));
         }
+        if !self.dry_run
+            && let Some(blocked) = crate::failover::blocked_changes(&client, &self.region).await?
+        {
+            return Ok(output.with_error(&blocked));
+        }
         Ok(output)
     }
 

@@ -37,6 +37,7 @@ impl Admin {
         Box::pin(self.require_no_unadmitted_identities(operator)).await?;
         let home = state.region().clone();
         self.node.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
+        Box::pin(self.node.failover()?.exempt_promoted(vec![Role::IdentityHome])).await?;
         Ok(Response::IdentityHome(IdentityHome { home, may_have_newer }))
     }
 

@@ -278,6 +278,7 @@ impl Iam {
         }
         await_share().await.map_err(ServiceError::from)?;
         let authority = self.authority(context)?;
+        let is_revocation = matches!(call.request, IamRequest::DeleteAccessKey { .. });
         let planned = changes::plan(&authority, self.node.ring()?, call);
         audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
         let plan = match planned {
@@ -285,6 +286,9 @@ impl Iam {
             Err(error) if error.code == ErrorCode::AccessDenied => return Err(error.into()),
             Err(error) => {
                 let refusal = std::future::ready(Err(error.into()));
+                if is_revocation {
+                    return self.node.confirmed_revocation(refusal).await;
+                }
                 return self.node.confirmed(Role::IdentityHome, refusal).await;
             }
         };
