@@ -98,7 +98,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 46] = [
+    pub(super) const ALL: [Self; 47] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
