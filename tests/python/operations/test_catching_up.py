@@ -96,8 +96,9 @@ def test_a_restarted_region_never_honours_what_was_revoked_meanwhile(tmp_path):
     with linked(tmp_path) as (us, eu):
         ann, bob = (new_user(us, name, eu) for name in ("ann", "bob"))
         eu.kill(1)
+        iam = us.client("iam")
         for number in range(50):
-            us.client("iam").create_group(GroupName=f"earlier-{number}")
+            iam.create_group(GroupName=f"earlier-{number}")
         delete_key(us, "ann", ann)
         remove_policy(us, "bob")
         cyd = new_user(us, "cyd")
@@ -126,8 +127,9 @@ def test_a_region_that_has_lost_its_majority_catches_up_too(tmp_path):
         ann = new_user(us, "ann", eu)
         eu.kill(2, 3)
         wait_until(lambda: not readiness(eu)["greeted"], "the outage")
+        iam = us.client("iam")
         for number in range(50):
-            us.client("iam").create_group(GroupName=f"earlier-{number}")
+            iam.create_group(GroupName=f"earlier-{number}")
         delete_key(us, "ann", ann)
 
         call = use(eu, ann)
