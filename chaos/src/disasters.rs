@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::clients::{retry_until_known, send_request};
 use crate::cluster::{Cluster, Place};
+use crate::waiting::until;
 
 const FIRST: Place = Place { region: 1, node: 1 };
 
@@ -113,7 +114,12 @@ fn lose(cluster: &mut Cluster, places: &[Place]) -> Result<()> {
 
 async fn start_again(cluster: &mut Cluster, first: Place, others: &[Place]) -> Result<()> {
     cluster.start_node(first)?;
-    cluster.await_ready(first).await?;
+    // With other Regions, the node would wait for its admission. The scenarios check it before that.
+    let serves = async || {
+        drop(cluster.run_at(first, &["region", "resume", "--yes"]));
+        cluster.is_ready(first).then_some(())
+    };
+    until(&format!("{first} serves"), serves).await?;
     add(cluster, first, others).await
 }
 

@@ -10,7 +10,7 @@ import textwrap
 from collections.abc import Iterator
 
 import pytest
-from deployment import FILE, NODES, REGIONS, Deployment
+from deployment import FILE, NODES, REGIONS, START_SECONDS, Deployment
 
 from own_deployment import eventually
 from processes import wait_until
@@ -88,7 +88,19 @@ def follow(own: Deployment, folder: pathlib.Path, heading: str, page: str = RUNB
             bash(own, folder / region, f"NODE={service}\n{MACHINE}\n{example}")
         if "systemctl start" in example:
             for region in {region for region, _ in machines(example)}:
-                own.wait_ready(region)
+                for node in NODES:
+                    await_start(own, region, node)
+
+
+def await_start(own: Deployment, region: str, node: int) -> None:
+    """Waits until a node serves clients, or is waiting for its Region's admission."""
+
+    def has_started() -> bool:
+        if own.is_ready(region, node):
+            return True
+        return "requests are refused until" in own.operate(region, "status", node=node)
+
+    wait_until(has_started, f"node {node} of {region}", START_SECONDS)
 
 
 def hand_out_recovery_key(own: Deployment, folder: pathlib.Path) -> None:

@@ -158,9 +158,10 @@ def test_keys_survive_the_loss_of_volumes_and_of_the_namespace(operator: Operato
     restore_namespace, admit = examples("Restore a deleted namespace")
     operator.follow(namespace + restore_namespace)
     assert secrets(plane)["meridian-admin"]["credentials"] != credentials
-    operator.node(EU)
-    # If a leader changes meanwhile, the command asks to be run again.
-    operator.node(US).await_success(*admit.partition(" -- ")[2].split())
+    operator.await_pods()
+    # No pod is ready before the admission. The command fails until both Regions have a leader.
+    first_pod = operator.kubelet.containers[f"meridian-{US}-1"]
+    first_pod.await_success(*admit.partition(" -- ")[2].split())
     for region, ciphertexts in ((US, [shared, first, second]), (EU, [shared, in_europe])):
         for ciphertext in ciphertexts:
             assert_decrypts(kms(region, 2), ciphertext)

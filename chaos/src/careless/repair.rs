@@ -13,10 +13,17 @@ use crate::waiting::until;
 /// Time after which the operator gives up waiting for a node that serves.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
 
-/// Returns the ticket of the group of a node that serves clients, or null for the first group.
+/// Returns the ticket of the group of a node that serves clients or lacks only its admission, or
+/// null for the first group.
 fn serving_group(cluster: &Cluster, place: Place) -> Option<Value> {
     let mut status = status(cluster, place)?;
-    (status["askedNode"]["isReady"] == true).then(|| status["recovery"]["ticket"].take())
+    let recovery = &status["recovery"];
+    let awaits_admission = !status["leader"].is_null()
+        && recovery["isCatchingUp"] == true
+        && recovery["isSuperseded"] != true
+        && recovery["awaited"].as_array().is_some_and(|regions| !regions.is_empty());
+    let is_usable = status["askedNode"]["isReady"] == true || awaits_admission;
+    is_usable.then(|| status["recovery"]["ticket"].take())
 }
 
 impl Careless {
@@ -62,7 +69,7 @@ impl Careless {
         cluster.kill_region(1)?;
         restore(cluster, FIRST, self.backups.last().context("no backup")?)?;
         start(cluster, &places(1).collect::<Vec<_>>()).await?;
-        cluster.await_ready(FIRST).await?;
+        until("the restored node leads", async || serving_group(cluster, FIRST)).await?;
         Ok(FIRST)
     }
 }
