@@ -5,6 +5,7 @@ import json
 import pytest
 
 from console_requests import call, new_key
+from local_cluster import catch_up
 from operated_regions import REGION, allow, policy
 from processes import wait_until
 
@@ -19,6 +20,7 @@ class Tenant:
         self.iam.create_user(UserName="u")
         self.iam.put_user_policy(UserName="u", PolicyName="p", PolicyDocument=policy(*statements))
         key = self.iam.create_access_key(UserName="u")["AccessKey"]
+        catch_up(self.kms)
         return key["AccessKeyId"], key["SecretAccessKey"]
 
     def call(self, key, operation, **parameters):

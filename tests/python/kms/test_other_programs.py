@@ -10,6 +10,7 @@ import botocore.exceptions
 import pytest
 
 from kms_checks import refused
+from local_cluster import catch_up
 
 SERVICE = "dynamodb.us-east-1.amazonaws.com"
 
@@ -92,6 +93,7 @@ def test_managed_policies(client_for, account, kms, key, name, allowed):
     with refused("NoSuchEntity"):
         iam.attach_user_policy(UserName="alice", PolicyArn=arn.replace("policy/", "policy/x/"))
     access = iam.create_access_key(UserName="alice")["AccessKey"]
+    catch_up(kms)
     on_key = {"KeyId": key["Arn"]}
     for service, call, request in [
         ("kms", "list_keys", {}),
