@@ -127,6 +127,8 @@ def test_the_backup_is_restored(regions, stored, known):
     regions.spawn(EU)
     first = wait_until(lambda: run("status", "--json", regions.socket(EU)).stdout, "the node")
     assert json.loads(first)[0]["format"] >= 15, "it starts with the rules of the backup"
+    resume = ("region", "resume", "--yes", regions.socket(EU))
+    wait_until(lambda: run(*resume).returncode == 0, "service without the other Region")
     regions.await_ready(EU)
     assert_regional_keys_work(regions.client(EU), known)
     assert_replica_and_permissions_work(regions, known)

@@ -184,7 +184,8 @@ class OwnDeployment:
 
         def is_converted() -> bool:
             done = run("status", "--json", f"--region={self.region}", self.socket())
-            return done.returncode == 0 and json.loads(done.stdout)[0]["format"] >= CONVERTED_FORMAT
+            status = json.loads(done.stdout)[0] if done.stdout else {}
+            return bool(status.get("leader")) and status["format"] >= CONVERTED_FORMAT
 
         wait_until(is_converted, "the conversion")
 
