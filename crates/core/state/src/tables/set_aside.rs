@@ -212,10 +212,20 @@ impl RegionState {
         &self.tables.set_aside_decisions
     }
 
-    /// A decision counts only once the copy here is at least as new. Otherwise a row that was put
-    /// back would stop restricting before it has arrived.
-    pub(crate) fn has_reached(&self, decided_at: &Rank) -> bool {
-        self.identity_record().is_some_and(|own| own.rank >= *decided_at)
+    /// A decision counts only while the copy here contains its change. Otherwise a row would stop
+    /// restricting although the change that put it back hasn't arrived, or never will.
+    pub(crate) fn has_decision(&self, decided_at: &Rank) -> bool {
+        self.identity_record().is_some_and(|own| own.covers(decided_at))
+            && !self.discards_decision(decided_at)
+    }
+
+    /// Returns whether a takeover or promotion has left this change behind. A newer copy counts as
+    /// soon as it is announced, because the undecided rows travel ahead of it.
+    pub(crate) fn discards_decision(&self, decided_at: &Rank) -> bool {
+        let senders = self.other_regions().filter(|region| self.expects_identities_from(region));
+        let announced = senders.filter_map(|region| self.reported_record(region));
+        let mut copies = self.identity_record().into_iter().chain(announced);
+        copies.any(|copy| copy.rank >= *decided_at && !copy.covers(decided_at))
     }
 
     /// Returns everything that is set aside or decided here. Another Region can apply these

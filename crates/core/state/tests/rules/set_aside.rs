@@ -184,6 +184,21 @@ fn a_row_restricts_until_the_change_that_put_it_back_has_arrived() {
 }
 
 #[test]
+fn a_decision_that_is_discarded_itself_leaves_its_rows_undecided() {
+    let mut world = fork(vec![deactivate()], Vec::new());
+    let listed = ids(world.state(EU));
+    world.at(EU).done(dismiss(&listed));
+    world.at(SOUTH).run(Op::MoveIdentityHome { to: region(SOUTH) }).expect("promoted");
+    world.settle();
+    assert!(world.state(EU).identities().is_home(&region(SOUTH)));
+    assert_listed_everywhere(&world, 1);
+
+    world.at(SOUTH).done(dismiss(&listed));
+    world.settle();
+    assert_listed_everywhere(&world, 0);
+}
+
+#[test]
 fn a_region_that_missed_the_messages_gets_the_rows_from_a_resync_or_a_digest() {
     for is_trimmed in [true, false] {
         let mut world = fork(vec![create_access_key(Some("alice"), 2), inline("Deny")], Vec::new());

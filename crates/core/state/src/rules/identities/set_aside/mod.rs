@@ -150,7 +150,7 @@ fn keep(draft: &mut Draft<'_>, mut row: SetAsideRow, except: Option<&Region>) {
 /// Returns whether a row has been decided, or can never come back because it is revoked.
 fn is_settled(state: &RegionState, row: &SetAsideRow) -> bool {
     let decision = state.set_aside_decisions().get(&row.id);
-    decision.is_some_and(|(_, rank)| state.has_reached(rank))
+    decision.is_some_and(|(_, rank)| state.has_decision(rank))
         || row.version.clone().is_some_and(|version| state.restrict(version).is_none())
 }
 
@@ -176,14 +176,20 @@ fn note_decisions(
     except: Option<&Region>,
 ) {
     let state = draft.state;
+    if state.discards_decision(rank) {
+        return;
+    }
     let known = state.set_aside_decisions();
-    // The lowest rank wins, so that a rank which no copy reaches can't block the real decision.
-    let is_new = |id: &SetAsideId| known.get(id).is_none_or(|(_, earlier)| rank < earlier);
+    // The lowest rank wins, so that a rank which no copy reaches can't block the real decision. One
+    // that was discarded must not block it either.
+    let is_new = |id: &SetAsideId| {
+        known.get(id).is_none_or(|(_, earlier)| rank < earlier || state.discards_decision(earlier))
+    };
     let new: BTreeSet<SetAsideId> = ids.filter(is_new).collect();
     let new: Vec<SetAsideId> = new.into_iter().collect();
     for id in &new {
         draft.put(Row::SetAsideDecision((*id, rank.clone())));
-        if state.has_reached(rank) && state.set_aside_table().get(id).is_some() {
+        if state.has_decision(rank) && state.set_aside_table().get(id).is_some() {
             draft.changes.push(Change::Delete(RowId::SetAside(*id)));
         }
     }
