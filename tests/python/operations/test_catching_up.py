@@ -122,6 +122,22 @@ def test_another_region_passes_on_the_changes_of_a_lost_identity_home(tmp_path):
         assert f"hasn't caught up with {US} since" in risks(west)
 
 
+def test_a_promoted_region_waits_for_what_the_former_home_has_revoked(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        ann = new_user(us, "ann", eu)
+        eu.kill(1)
+        remove_policy(us, "ann")
+        us.kill(1)
+        eu.start(1)
+        eu.command("region", "promote", f"--region={EU}", "--identities", "--yes")
+        eu.kill(1)
+        us.start(1)
+
+        call = use(eu, ann)
+        eu.spawn(1)
+        assert first_answer(call) == DENIED
+
+
 def test_a_region_that_has_lost_its_majority_catches_up_too(tmp_path):
     with linked(tmp_path, nodes=3) as (us, eu):
         ann = new_user(us, "ann", eu)

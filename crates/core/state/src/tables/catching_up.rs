@@ -41,10 +41,13 @@ impl RegionState {
         backlog
     }
 
-    /// Returns whether the identities here are at least as new as the copy with this record.
+    /// Returns whether the identities here contain every change in the copy with this record. A
+    /// higher rank isn't enough: after a promotion, that Region has yet to set its own changes aside.
     #[must_use]
     pub fn has_identities_of(&self, record: &Record) -> bool {
-        !self.is_replaced_by(record)
+        let lacks_changes =
+            self.identity_record().is_some_and(|own| record.changes_missing_from(own) > 0);
+        !self.is_replaced_by(record) && !lacks_changes
     }
 
     /// Returns whether this Region was restored, and must not serve before `region` has admitted it.
