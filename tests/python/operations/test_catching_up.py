@@ -9,6 +9,7 @@ import urllib.request
 import botocore.exceptions
 import pytest
 
+import console_requests
 from edited_files import add_again, edit_configuration, remove_peer, remove_section
 from operated_regions import allow, policy
 from own_deployment import eventually, run
@@ -143,6 +144,7 @@ def test_a_region_that_has_lost_its_majority_catches_up_too(tmp_path):
         ann = new_user(us, "ann", eu)
         eu.kill(2, 3)
         wait_until(lambda: not readiness(eu)["greeted"], "the outage")
+        assert "__type" not in console_requests.call(eu.url(), EU, eu.access_key, "DescribeCluster")
         iam = us.client("iam")
         for number in range(50):
             iam.create_group(GroupName=f"earlier-{number}")
@@ -198,6 +200,7 @@ def test_a_restored_region_waits_for_its_admission(tmp_path):
         # The other Region has waited out its own time limit by now.
         assert [outcome(use(eu, ann)), outcome(decrypt)] == [RETRY, RETRY]
         assert not readiness(eu)["ready"]
+        assert console_requests.Visitor(eu.url()).sign_in(ann).status != 303
         assert f"requests are refused until {US} has admitted" in risks(eu)
         assert run("status", f"--region={EU}", eu.socket()).returncode != 0
 

@@ -235,6 +235,7 @@ def test_a_recovered_home_delivers_queued_revocations_while_a_region_is_missing(
             region.spawn()
         for region in (us, eu):
             region.await_conversion()
+        eu.await_ready()
         assert accepted(eu, known) == set(known["users"])
 
         us.command("region", "admit", "--yes", fails=WEST)

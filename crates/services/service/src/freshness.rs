@@ -97,6 +97,18 @@ impl NodeContext {
         if self.is_catching_up() { Box::pin(self.await_other_regions(code)).await } else { Ok(()) }
     }
 
+    /// Like [`Self::await_service`], for the console's requests that also work without a leader.
+    /// Nothing can arrive without one, and operators need those pages most during an outage.
+    pub(crate) async fn await_console_service(&self) -> Result<(), ServiceError> {
+        if self.is_catching_up() {
+            self.try_to_refresh().await;
+            if self.may_use_state() {
+                return self.await_other_regions(ErrorCode::ServiceUnavailable).await;
+            }
+        }
+        Ok(())
+    }
+
     async fn await_other_regions(&self, code: ErrorCode) -> Result<(), ServiceError> {
         let state = self.state_for_use(code).await?;
         if self.start().behind().iter().any(|region| state.is_held_for(region)) {

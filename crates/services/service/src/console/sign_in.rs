@@ -55,6 +55,7 @@ impl ConsoleBackend {
         Box::pin(async move {
             let SignIn { access_key_id, session_token, .. } = given;
             self.node.try_to_refresh().await;
+            self.node.await_console_service().await?;
             let key = self
                 .authenticator
                 .look_up(|lookup| lookup.any_access_key(access_key_id, session_token));

@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use meridian_api_types::console::{DescribeCaller, DescribeCluster, ReadInRegion, Request as _};
 use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress, ids};
 use meridian_aws_protocol::documents::code_in_records;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
@@ -45,6 +46,9 @@ use crate::iam::Iam;
 use crate::monitoring::local_state::LocalState;
 use crate::node::NodeContext;
 use crate::queries::unless_abandoned;
+
+/// The console's operations that show the cluster during an outage.
+const NEED_NO_LEADER: [&str; 3] = [DescribeCaller::NAME, DescribeCluster::NAME, ReadInRegion::NAME];
 
 /// The execution of one request.
 pub(crate) type Execution<'a> = BoxFuture<'a, Result<Value, ServiceError>>;
@@ -124,7 +128,12 @@ impl Monitoring {
         let _on_drop = client_left.clone().drop_guard();
         let task = self.node.detach(async move {
             service.node.ring()?; // a sealed node refuses every request
-            service.node.await_service(ErrorCode::ServiceUnavailable).await?;
+            if NEED_NO_LEADER.contains(&call.operation.name) {
+                service.node.require_in_service()?;
+                service.node.await_console_service().await?;
+            } else {
+                service.node.await_service(ErrorCode::ServiceUnavailable).await?;
+            }
             service.node.check_trail()?;
             service.node.admit_record(&context.caller, call.operation.work != Work::Change)?;
             let stored = service.iam.await_first_use(&context.caller).await;
