@@ -144,3 +144,18 @@ def test_one_command_restores_the_new_access_key_and_the_old_one_stays_dead(tmp_
         fields = ("AccessKeyId", "SecretAccessKey", "SessionToken")
         session = [issued["Credentials"][name] for name in fields]
         us.client("kms", session).encrypt(KeyId=key_id, Plaintext=b"the key policy names its ID")
+
+
+def test_a_user_does_not_get_access_back_by_editing_itself(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        iam = us.client("iam")
+        key = new_administrator(iam, "ann")
+        tagging = policy("Allow", "iam:TagUser")
+        iam.put_user_policy(UserName="ann", PolicyName="tags", PolicyDocument=tagging)
+        with cut_off(us, eu):
+            iam.detach_user_policy(UserName="ann", PolicyArn=ADMINISTRATOR)
+
+        ann, tags = eu.client("iam", key), [{"Key": "team", "Value": "keys"}]
+        assert not is_allowed(lambda: ann.tag_user(UserName="ann", Tags=tags))
+        assert is_allowed(lambda: ann.tag_user(UserName="admin", Tags=tags))
+        assert not is_allowed(eu.client("kms", key).list_keys)
