@@ -28,7 +28,7 @@ use crate::rules::key_sets::sending::confirm_import;
 use crate::rules::key_states::Requirement;
 use crate::rules::rotation::store;
 use crate::tables::region_state::RegionState;
-use crate::tables::rotation::{is_replica, replicas_of, rotation_of};
+use crate::tables::rotation::{is_replica, rotation_of};
 
 /// Relation of imported material to the versions of its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(crate) fn import(draft: &mut Draft<'_>, given: &ImportMaterial) -> Outcome {
         import: Some(imported),
     })));
     if place == Place::Next {
-        let waiting_for = replicas_of(draft.state, key).into_iter().collect();
+        let waiting_for = draft.state.regions_to_confirm(key);
         put_pending(draft, key, Some(PendingRotation { material_id, started: None, waiting_for }));
     } else if draft.state.pending_version(key_id) == Some(material_id)
         && is_replica(draft.state, key)

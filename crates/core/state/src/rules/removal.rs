@@ -44,9 +44,7 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
         return Err(ServiceError::new(ErrorCode::Validation, message));
     }
     let is_affected = |key_id: KeyId| {
-        let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
-        set.is_some_and(|set| &set.primary == state.region() && set.replicas.contains_key(region))
-            || is_cancelled_by_removal(state, key_id, region)
+        state.depends_on_key_in(key_id, region) || is_cancelled_by_removal(state, key_id, region)
     };
     let all = || state.keys_after(None).map(|key| key.key_id).filter(|key_id| is_affected(*key_id));
     let keys: Vec<KeyId> = all().take(KEYS_PER_COMMAND).collect();

@@ -9,6 +9,7 @@
 //! Always true: a key rotates only while it is enabled, and only to a version that every Region of
 //! its set has.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_model::time::days;
@@ -206,12 +207,9 @@ fn begin(
     kind: RotationType,
 ) -> CommandResult {
     let is_generated = key.origin == OriginType::AwsKms;
-    let replicas = key
-        .multi_region
-        .as_ref()
-        .filter(|_| is_generated)
-        .map(|set| set.replicas.keys().cloned().collect());
-    let waiting_for: std::collections::BTreeSet<_> = replicas.unwrap_or_default();
+    // An imported version was confirmed before its rotation could be requested.
+    let waiting_for =
+        if is_generated { draft.state.regions_to_confirm(key) } else { BTreeSet::new() };
     let is_complete = waiting_for.is_empty();
     let started = Some(Rotated { at: draft.now, kind });
     rotation.pending = Some(PendingRotation { material_id, started, waiting_for });

@@ -1,5 +1,6 @@
 //! Decisions about key sets: who may change one, and whose copy is accepted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -176,6 +177,48 @@ impl RegionState {
     #[must_use]
     pub fn expects_newer_set(&self, key_id: KeyId) -> bool {
         self.open_questions(key_id).newer.values().any(|newer| newer.is_trusted)
+    }
+
+    /// Returns whether other Regions may have encrypted with key material that is still on its way
+    /// here. An unknown version is then no proof that a ciphertext is invalid.
+    #[must_use]
+    pub fn may_lack_material(&self, key_id: KeyId) -> bool {
+        let is_restored = matches!(self.set_doubt(), Some(Doubt::Restored | Doubt::OldBackup));
+        key_id.is_multi_region() && (is_restored || self.dispute(key_id).is_some())
+    }
+
+    /// Returns the Regions that must have a new version, or say that they have no key, before the
+    /// version may encrypt.
+    pub(crate) fn regions_to_confirm(&self, key: &KeyRecord) -> BTreeSet<Region> {
+        let Some(set) = &key.multi_region else { return BTreeSet::new() };
+        let strays = self.open_questions(key.key_id).strays;
+        let possible = self.possible_members(Epoch(set.epoch).generation(), &strays);
+        set.replicas.keys().chain(possible).cloned().collect()
+    }
+
+    /// Returns the Regions that may have a key, whatever the member list says. An owner that was
+    /// replaced by force can have created a replica anywhere, and may never be able to report it.
+    pub(crate) fn possible_members(
+        &self,
+        generation: u32,
+        strays: &BTreeSet<Region>,
+    ) -> impl Iterator<Item = &Region> {
+        self.other_regions().filter(move |region| {
+            self.has_rules_of_format_16() && (generation > 0 || strays.contains(*region))
+        })
+    }
+
+    /// Returns whether a key here would wait for an answer from `region`, now or in a rotation.
+    pub(crate) fn depends_on_key_in(&self, key_id: KeyId, region: &Region) -> bool {
+        let Some(set) = self.key(key_id).and_then(|key| key.multi_region.as_ref()) else {
+            return false;
+        };
+        let is_primary = set.primary == *self.region();
+        let pending = self.rotation(key_id).and_then(|row| row.pending.as_ref());
+        let is_awaited = is_primary && pending.is_some_and(|it| it.waiting_for.contains(region));
+        let is_stray = self.set_notes(key_id).is_some_and(|it| it.open.strays.contains(region));
+        (is_primary && set.replicas.contains_key(region))
+            || (self.has_rules_of_format_16() && (is_awaited || is_stray))
     }
 
     /// Returns the generation that an operator signs to promote a key at `now`.

@@ -57,6 +57,11 @@ impl RegionState {
         if self.was_never_shared(key_id) {
             return Verdict::Destroy;
         }
+        // Nobody else may know of these keys, so this one stays until its primary does.
+        let strays = self.strays_to_introduce(key_id);
+        if !strays.is_empty() {
+            return Verdict::Wait(Delay::Unanswered(strays));
+        }
         let own = self.set_testimony(key_id);
         let mut heard = self.witnesses(key_id, answers);
         if heard.values().any(|witness| can_replace(witness.set, &own)) {
@@ -75,6 +80,15 @@ impl RegionState {
             missed.0.retain(|region, serial| !notes.written_off.includes(region, *serial));
         }
         if missed.0.is_empty() { Verdict::Destroy } else { Verdict::Wait(Delay::LastCopy(missed)) }
+    }
+
+    /// Returns the Regions that may have a key, but aren't members yet. Without a primary, they
+    /// have nothing to join.
+    fn strays_to_introduce(&self, key_id: KeyId) -> BTreeSet<Region> {
+        let open = self.open_questions(key_id);
+        let set = self.key(key_id).and_then(|key| key.multi_region.as_ref());
+        let has_primary = !open.lacks_primary && set.is_some_and(|it| self.is_region(&it.primary));
+        open.strays.into_iter().filter(|region| has_primary && self.is_region(region)).collect()
     }
 
     /// Returns the answers that count. A Raft group that isn't admitted, or has been replaced,

@@ -151,6 +151,9 @@ pub(crate) fn give_up_member(draft: &mut Draft<'_>, region: &Region, key_id: Key
     }
     if let Some(mut set) = KeySet::load(draft.state, key_id) {
         legacy::cancellations::on_removal(&mut set, draft);
+        if draft.state.has_rules_of_format_16() {
+            set.open.strays.remove(region);
+        }
         if set.is_primary() {
             set.remove_member(draft, region);
         }
@@ -214,7 +217,9 @@ impl KeySet<'_> {
     /// Only a primary tracks who has the pending version, so a new one has to ask everyone.
     pub(super) fn await_confirmations(&mut self) {
         if let Some(pending) = &mut self.copy.rotation.pending {
-            pending.waiting_for = self.copy.replicas.keys().cloned().collect();
+            let generation = self.copy.record.generation();
+            let possible = self.state.possible_members(generation, &self.open.strays);
+            pending.waiting_for = self.copy.replicas.keys().chain(possible).cloned().collect();
         }
     }
 
@@ -262,13 +267,26 @@ impl KeySet<'_> {
         let has_found = self.collect_versions(from, theirs);
         let has_pending = self.copy.pending().is_some_and(|id| theirs.held.contains(&id));
         let has_dropped = !has_pending && self.drop_lost_rotation(draft);
-        let is_last = has_pending && self.stop_waiting_for(from);
+        let is_last =
+            has_pending && self.counts_as_confirmation(theirs) && self.stop_waiting_for(from);
         let is_changed = has_joined || has_found || has_dropped || is_last;
         if is_changed {
             self.advance();
             self.announce(draft);
         }
         is_changed
+    }
+
+    /// After a takeover or promotion, a confirmation also says that its sender knows of no other
+    /// replica. That means nothing until the sender has seen which members this primary lacks.
+    fn counts_as_confirmation(&self, theirs: &SetCopy) -> bool {
+        !self.may_miss_members()
+            || (theirs.record.generation() == self.copy.record.generation()
+                && theirs.members().all(|region| self.copy.lists(region)))
+    }
+
+    fn may_miss_members(&self) -> bool {
+        self.state.has_rules_of_format_16() && self.copy.record.generation() > 0
     }
 
     /// Adds rotations from another history, once their Region has followed and listed them.
@@ -297,12 +315,26 @@ impl KeySet<'_> {
     }
 
     pub(super) fn remove_member(&mut self, draft: &mut Draft<'_>, region: &Region) {
-        if self.copy.replicas.remove(region) == Some(ReplicaStatus::Created) {
+        let status = self.copy.replicas.remove(region);
+        if status == Some(ReplicaStatus::Created) {
             self.copy.departed.insert(region.clone());
+        }
+        // The confirmations were for a list with this Region. A former primary may know that a
+        // request for a replica there is still on its way.
+        if status.is_some() && self.may_miss_members() {
+            self.await_confirmations();
         }
         self.stop_waiting_for(region);
         self.advance();
         self.announce(draft);
+    }
+
+    /// Acts on the answer of a Region that isn't a member, and has no key.
+    pub(super) fn rule_out(&mut self, draft: &mut Draft<'_>, region: &Region) {
+        if self.stop_waiting_for(region) {
+            self.advance();
+            self.announce(draft);
+        }
     }
 
     /// Returns whether `region` was the last one that lacked the pending version.

@@ -316,6 +316,11 @@ impl KeySet<'_> {
     fn get_to_know(mut self, draft: &mut Draft<'_>, region: &Region) {
         if !self.knows(region) && region != self.here() && self.state.is_region(region) {
             self.open.strays.insert(region.clone());
+            let waits_for_strays = self.is_primary() && self.state.has_rules_of_format_16();
+            if let Some(pending) = self.copy.rotation.pending.as_mut().filter(|_| waits_for_strays)
+            {
+                pending.waiting_for.insert(region.clone());
+            }
             self.send(draft, region, Intent::Inquire);
             self.store(draft);
         }
@@ -335,7 +340,7 @@ impl KeySet<'_> {
         let is_current =
             seen.is_some_and(|seen| seen == own || (seen.term == own.term && is_created));
         if !is_current {
-            if self.knows(from) {
+            if self.knows(from) || self.awaits_outsider(from) {
                 self.send(draft, from, Intent::Inquire);
             }
         } else if from != self.copy.primary() {
@@ -343,6 +348,8 @@ impl KeySet<'_> {
             if self.is_owned() && self.copy.lists(from) {
                 cancellations::on_absence(&mut self, draft, from, cause);
                 self.remove_member(draft, from);
+            } else if self.is_owned() && self.awaits_outsider(from) {
+                self.rule_out(draft, from);
             }
         } else if cause == Absence::BeforeHandOver && self.key.state == KeyState::Updating {
             self.take_back(draft);

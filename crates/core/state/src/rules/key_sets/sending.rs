@@ -30,14 +30,41 @@ impl KeySet<'_> {
         intent: Intent,
         replies_left: u8,
     ) {
-        let is_stray = intent == Intent::Inform && self.open.strays.contains(to);
+        let is_in_question = self.open.strays.contains(to) || self.awaits_outsider(to);
         let report = SetReport {
-            copy: self.copy.clone(),
-            intent: if is_stray { Intent::Inquire } else { intent },
+            copy: self.copy_for(to),
+            intent: if is_in_question && intent == Intent::Inform {
+                Intent::Inquire
+            } else {
+                intent
+            },
             replies_left,
             is_from_old_backup: self.is_from_old_backup(),
         };
         draft.send(to, SetMessage::Report(Box::new(report)).into());
+    }
+
+    /// A confirmation lets the pending version encrypt, so it also vouches for the member list. It
+    /// waits until every stray has joined, or has said that it has no key.
+    fn copy_for(&self, to: &Region) -> SetCopy {
+        let mut copy = self.copy.clone();
+        if let Some(id) = copy.pending()
+            && to == copy.primary()
+            && self.knows_more_than_primary()
+        {
+            copy.held.remove(&id);
+        }
+        copy
+    }
+
+    /// Confirms the pending version if this command has settled the last stray.
+    pub(super) fn send_withheld_confirmation(&self, draft: &mut Draft<'_>) {
+        let notes = self.state.set_notes(self.key.key_id);
+        let had_strays = notes.is_some_and(|notes| !notes.open.strays.is_empty());
+        let is_settled = had_strays && self.open.strays.is_empty() && !self.is_primary();
+        if is_settled && self.copy.pending().is_some() && self.state.has_rules_of_format_16() {
+            self.send(draft, self.copy.primary(), Intent::Inform);
+        }
     }
 
     /// Sends the primary's copy to all members. Signatures go only with the start of a term.
@@ -147,6 +174,13 @@ pub(crate) fn report_deletion(draft: &mut Draft<'_>, key: &KeyRecord) {
     if let Some(set) = KeySet::load(draft.state, key.key_id).filter(|set| !set.is_primary()) {
         let seen = Some(set.copy.record.rank.clone());
         send_absent(draft, set.copy.primary(), key.key_id, seen, Absence::Deleted);
+    }
+    // A primary that this key doesn't follow may be waiting for it, and will then ask again.
+    let state = draft.state;
+    if state.has_rules_of_format_16() && state.dispute(key.key_id).is_some() {
+        for to in state.other_regions() {
+            send_absent(draft, to, key.key_id, None, Absence::Deleted);
+        }
     }
 }
 

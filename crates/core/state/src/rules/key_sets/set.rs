@@ -68,7 +68,29 @@ impl<'a> KeySet<'a> {
 
     /// Returns the other Regions that have a key, or may have one.
     pub(super) fn peers(&self) -> impl Iterator<Item = &Region> {
-        self.copy.members().chain(&self.open.strays).filter(|region| *region != self.here())
+        let awaited = self.awaited_outsiders().filter(|region| !self.open.strays.contains(region));
+        let all = self.copy.members().chain(&self.open.strays).chain(awaited);
+        all.filter(|region| *region != self.here())
+    }
+
+    /// Returns the Regions outside the member list that this primary's rotation waits for.
+    fn awaited_outsiders(&self) -> impl Iterator<Item = &Region> {
+        let pending = self.copy.rotation.pending.iter().filter(|_| self.is_primary());
+        let awaited = pending.flat_map(|pending| &pending.waiting_for);
+        awaited.filter(|region| !self.copy.lists(region) && self.state.has_rules_of_format_16())
+    }
+
+    pub(super) fn awaits_outsider(&self, region: &Region) -> bool {
+        self.awaited_outsiders().any(|awaited| awaited == region)
+    }
+
+    /// Returns whether this replica knows of a key that its primary may not know. A restored
+    /// primary hears from all Regions anyway, and must see all key material that is here.
+    pub(super) fn knows_more_than_primary(&self) -> bool {
+        self.state.has_rules_of_format_16()
+            && !self.is_primary()
+            && !self.open.strays.is_empty()
+            && *self.copy.record.owner() == self.state.set_owner(self.copy.primary())
     }
 
     /// Returns what the status has to show about this set.
@@ -100,6 +122,7 @@ impl<'a> KeySet<'a> {
         if self.open.newer.len() < expected && self.is_owned() {
             self.peers().for_each(|to| self.send(draft, to, Intent::Inform));
         }
+        self.send_withheld_confirmation(draft);
         match self.dispute() {
             Some(dispute) => draft.put(Row::Dispute(dispute)),
             None => draft.forget_dispute(key_id),
