@@ -2,5 +2,6 @@
 //! and the simulation all call these, and add only the requests and the waiting.
 
 pub mod admission;
+pub mod advice;
 pub mod key_records;
 pub mod promotion;

@@ -277,12 +277,14 @@ fn check_partition(state: &RegionState, partition: Partition) -> Answer {
 
 fn check_replica(state: &RegionState, account: AccountId, key_id: KeyId) -> Answer {
     // A replica key that the primary key does not know can join the set. The state machine decides
-    // this.
+    // this. It needs no room, because it exists already.
     let is_replica = |key: &KeyRecord| {
         key.multi_region.as_ref().is_some_and(|set| &set.primary != state.region())
     };
-    if let Some(key) = state.key(key_id).filter(|key| !is_replica(key)) {
-        return Err(ServiceError::key_exists(state.key_arn(key)));
+    match state.key(key_id) {
+        Some(key) if is_replica(key) => return Ok(()),
+        Some(key) => return Err(ServiceError::key_exists(state.key_arn(key))),
+        None => {}
     }
     if state.is_key_quota_reached(account) {
         return Err(ServiceError::key_quota_of_region(state.region()));
