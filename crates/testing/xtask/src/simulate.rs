@@ -1,7 +1,7 @@
 //! `cargo simulate`: the simulations, with any number of seeds.
 //!
-//! The crate `simulation` simulates the protocol between Regions, and a test in `consensus`
-//! simulates one Raft group. `cargo verify` runs both.
+//! The crate `simulation` simulates the protocol between Regions, once for each tier of the fault
+//! model, and a test in `consensus` simulates one Raft group. `cargo verify` runs all three.
 //!
 //! This task chooses the seeds and builds the tests with optimizations. Overflow checks, and the
 //! debug assertions of our own crates, stay enabled.
@@ -15,7 +15,7 @@ use crate::command;
 /// The seeds to run.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Number of seeds.
+    /// Number of seeds for each simulation and tier.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// The first seed.
@@ -58,12 +58,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         .args(OPTIMIZED.iter().flat_map(|name| {
             ["--config".to_owned(), format!("profile.dev.package.{name}.opt-level=3")]
         }))
-        .args([
-            "--",
-            "--exact",
-            "all_invariants_hold_after_every_step_of_every_seed",
-            "--nocapture",
-        ])
+        .args(["--", "--exact", "--nocapture", "--test-threads=1"])
+        .args(TESTS)
         .env("MERIDIAN_SIMULATION_FROM", from.to_string())
         .env("MERIDIAN_SIMULATION_SEEDS", seeds.to_string())
         .env("MERIDIAN_SIMULATION_KEEP_GOING", if options.keep_going { "1" } else { "0" });
@@ -78,6 +74,13 @@ fn unused_seed(now: Duration) -> u64 {
 }
 
 const SEEDS_PER_SECOND: u64 = 10_000;
+
+/// The simulation of a Raft group, and both tiers of the Region simulation. Each uses all cores.
+const TESTS: [&str; 3] = [
+    "all_invariants_hold_after_every_step_of_every_seed",
+    "random_runs::every_covered_seed_keeps_all_promises",
+    "random_runs::every_seed_beyond_the_fault_model_keeps_three_promises",
+];
 
 /// The packages in which the simulation spends its time. Only these are optimized, by settings of
 /// the profile `dev`. With a separate profile, all dependencies would be built a second time.

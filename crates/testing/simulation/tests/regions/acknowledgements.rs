@@ -2,17 +2,23 @@
 //! which ones are acknowledged.
 
 use meridian_fuzz_support::Seed;
-use meridian_model::KeyId;
-use meridian_state::Op;
-use meridian_state::records::plans::{Move, OwnPlan, OwnerChange};
+use meridian_model::{KeyId, KeyState, Region};
+use meridian_state::records::plans::{Move, OwnPlan, OwnerChange, PlanChange};
 use meridian_state::tables::plans::{Acknowledgement, Ticket};
+use meridian_state::{Op, ReplicaStatus};
 
+use crate::fault_model::Tier;
 use crate::key_ledger::Change;
 use crate::world::{World, changes_identities, choose};
 
 #[derive(Clone, Debug)]
 enum Effect {
     KeySet(KeyId, Change),
+    /// ReplicateKey first waits for the new replica, and only then for the standby.
+    Reservation(KeyId, Region),
+    Replica(KeyId, Region),
+    /// The number of a hand-over in the ledger.
+    HandOver(KeyId, usize),
     /// The number of an identity change in the ledger.
     Identities(usize),
     /// The command that follows a release.
@@ -63,17 +69,31 @@ impl World {
             None if changes_identities(&op) => {
                 (Some(Effect::Identities(self.ledger.changes + 1)), op)
             }
-            None => {
-                (Change::of(&op, state).map(|(key_id, change)| Effect::KeySet(key_id, change)), op)
-            }
+            None => (self.effect_on_key(at, &op), op),
         };
         let is_done = self.commit(at, op);
-        let sent = |to| self.groups[at].cursor(&self.region(to)).last_sent;
-        let through = self.all().map(sent).collect();
+        let through = self.last_sent(at);
         let waiting =
             effect.filter(|_| is_done).map(|effect| Waiting { at, ticket, through, effect });
         self.requests.waiting.extend(waiting);
         is_done
+    }
+
+    fn effect_on_key(&self, at: usize, op: &Op) -> Option<Effect> {
+        match op {
+            Op::ReserveReplica(new) => Some(Effect::Reservation(new.key_id, new.region.clone())),
+            Op::UpdatePrimaryRegion(update) => {
+                let earlier = self.key_ledger.sets.get(&update.key_id)?.moves.hand_overs;
+                let is_retry = self.groups[at].key(update.key_id)?.state == KeyState::Updating;
+                Some(Effect::HandOver(update.key_id, earlier + 1)).filter(|_| !is_retry)
+            }
+            _ => Change::of(op, &self.groups[at]).map(|(id, change)| Effect::KeySet(id, change)),
+        }
+    }
+
+    fn last_sent(&self, at: usize) -> Vec<u64> {
+        let state = &self.groups[at];
+        self.groups.iter().map(|to| state.cursor(to.region()).last_sent).collect()
     }
 
     pub(crate) fn work_carefully(&mut self, at: usize, other: usize, seed: &mut Seed) {
@@ -98,7 +118,8 @@ impl World {
         self.request(at, &what, Op::EnableKeyRotation { key_id, period_days })
     }
 
-    /// Answers the requests that can be answered. Returns the number that are acknowledged.
+    /// Answers the requests that can be answered. Returns the number that are acknowledged, apart
+    /// from ReplicateKey and UpdatePrimaryRegion.
     pub(crate) fn answer_requests(&mut self) -> usize {
         let waiting = std::mem::take(&mut self.requests.waiting);
         self.answer(waiting)
@@ -111,7 +132,9 @@ impl World {
     }
 
     pub(crate) fn answer_key_requests(&mut self) {
-        let is_for_key = |waiting: &mut Waiting| matches!(waiting.effect, Effect::KeySet(..));
+        let is_for_key = |waiting: &mut Waiting| {
+            !matches!(waiting.effect, Effect::Identities(_) | Effect::Move(_))
+        };
         let waiting = self.requests.waiting.extract_if(.., is_for_key).collect();
         self.answer(waiting);
     }
@@ -122,14 +145,22 @@ impl World {
         self.requests.released.retain(|(region, _)| *region != at);
     }
 
-    /// Leaves the waiting requests without an answer.
-    pub(crate) fn abort_identity_requests(&mut self, at: usize) {
-        self.requests.waiting.retain(|waiting| waiting.at != at || !waiting.is_for_identities());
+    /// Returns the request if it waits for nothing but the standby.
+    fn await_replica(&mut self, waiting: Waiting) -> Option<Waiting> {
+        let Effect::Reservation(key_id, region) = &waiting.effect else { return Some(waiting) };
+        let set = self.groups[waiting.at].key(*key_id)?.multi_region.as_ref()?;
+        if *set.replicas.get(region)? == ReplicaStatus::Reserved {
+            self.requests.waiting.push(waiting);
+            return None;
+        }
+        let effect = Effect::Replica(*key_id, region.clone());
+        Some(Waiting { through: self.last_sent(waiting.at), effect, ..waiting })
     }
 
     fn answer(&mut self, requests: Vec<Waiting>) -> usize {
         let mut count = 0;
         for waiting in requests {
+            let Some(waiting) = self.await_replica(waiting) else { continue };
             let Waiting { at, ticket, .. } = waiting;
             match self.groups[at].acknowledgement(ticket) {
                 Acknowledgement::Granted => {}
@@ -145,35 +176,69 @@ impl World {
                     continue;
                 }
             }
-            count += 1;
-            match waiting.effect {
-                Effect::Move(op) => self.requests.released.push((at, *op)),
-                Effect::Identities(change) => self.ledger.acknowledge(change),
-                Effect::KeySet(key_id, change) => {
-                    self.note(format!("{}: acknowledges {change:?}", self.region(at)));
-                    self.key_ledger.acknowledge(at, key_id, change);
-                }
-            }
+            count +=
+                usize::from(!matches!(waiting.effect, Effect::Replica(..) | Effect::HandOver(..)));
+            self.acknowledge(at, waiting.effect);
         }
         count
     }
 
+    fn acknowledge(&mut self, at: usize, effect: Effect) {
+        match effect {
+            Effect::Move(op) => self.requests.released.push((at, *op)),
+            _ if self.fault_model.tier() == Tier::Beyond => {}
+            Effect::Identities(change) => self.ledger.acknowledge(change),
+            Effect::KeySet(key_id, change) => {
+                self.note(format!("{}: acknowledges {change:?}", self.region(at)));
+                self.key_ledger.acknowledge(at, key_id, change);
+            }
+            Effect::Reservation(key_id, region) | Effect::Replica(key_id, region) => {
+                self.note(format!("{}: acknowledges the replica in {region}", self.region(at)));
+                let exists = self.holders(key_id).any(|at| *self.groups[at].region() == region);
+                let set = self.key_ledger.sets.get_mut(&key_id);
+                if let Some(set) = set.filter(|set| exists && !set.endangers(at)) {
+                    self.reached.insert("a replica is acknowledged");
+                    set.moves.acknowledge_replica(region);
+                }
+            }
+            Effect::HandOver(key_id, number) => {
+                self.note(format!("{}: acknowledges hand-over {number}", self.region(at)));
+                self.reached.insert("a hand-over is acknowledged");
+                let verdict = self.key_ledger.set(key_id).moves.acknowledge_hand_over(at, number);
+                self.violations.extend(verdict.err());
+            }
+        }
+    }
+
     fn is_confirmed(&self, own: &OwnPlan, waiting: &Waiting) -> bool {
         let standby = self.position(&own.plan.terms.standby);
-        self.standby_confirms(waiting.at, own, waiting.through[standby])
+        standby.is_some_and(|it| self.standby_confirms(waiting.at, own, waiting.through[it]))
     }
 
     pub(crate) fn standby_confirms(&self, at: usize, own: &OwnPlan, through: u64) -> bool {
-        let standby = self.position(&own.plan.terms.standby);
-        self.accept_each_other(at, standby)
-            && self.groups[standby].confirms(&own.plan.id(), own.pairing, through)
+        self.position(&own.plan.terms.standby).is_some_and(|standby| {
+            self.groups[standby].confirms(&own.plan.id(), own.pairing, through)
+                && self.accept_each_other(at, standby)
+        })
     }
 
+    /// The release was confirmed, so the move is acknowledged at once.
     pub(crate) fn move_released_role(&mut self) {
-        if let Some((at, op)) = self.requests.released.pop()
-            && self.request(at, "moves a released role", op)
-        {
+        let Some((at, op)) = self.requests.released.pop() else { return };
+        let effect = match &op {
+            Op::Plan(change) => match &**change {
+                PlanChange::Owner(OwnerChange::MoveReleased { moved, .. }) => {
+                    self.effect_on_key(at, &moved.clone().into())
+                }
+                _ => None,
+            },
+            _ => None,
+        };
+        if self.request(at, "moves a released role", op) {
             self.reached.insert("a released role moves");
+            if let Some(effect) = effect {
+                self.acknowledge(at, effect);
+            }
         }
     }
 }

@@ -82,7 +82,11 @@ impl World {
         entry: &'a Region,
         regions: &'a BTreeMap<Region, Status>,
     ) -> Survey<'a, Status> {
-        Survey { entry, regions, is_complete: regions.len() == self.groups.len() }
+        Survey {
+            entry,
+            regions,
+            is_complete: regions.len() == self.groups.len() && !self.is_removing(),
+        }
     }
 
     /// Runs the whole command in `entry`. The ledger excuses no loss for its last promotions.
@@ -93,15 +97,16 @@ impl World {
         self.take_steps(&planned, usize::MAX);
         self.note("the admission waits for all messages".to_owned());
         self.settle()?;
-        let has_arrived =
-            |step: &Step<'_>| !self.groups[self.position(step.restored)].awaits(step.region);
+        let has_arrived = |step: &Step<'_>| {
+            !self.groups[self.position(step.restored).unwrap()].awaits(step.region)
+        };
         if !planned.steps().iter().all(has_arrived) {
             return Ok(());
         }
         let after = self.statuses(entry);
         let current = self.survey(&region, &after);
         if let Some(successor) = current.confirmed_successor(&planned) {
-            self.promote_home_as_told(self.position(successor))?;
+            self.promote_home_as_told(self.position(successor).unwrap())?;
         }
         self.promote_orphans()
     }
@@ -122,8 +127,8 @@ impl World {
 
     fn take_steps(&mut self, planned: &Survey<'_, Status>, count: usize) {
         for step in planned.steps().into_iter().take(count) {
-            let at = self.position(step.region);
-            let restored = self.position(step.restored);
+            let at = self.position(step.region).unwrap();
+            let restored = self.position(step.restored).unwrap();
             if !planned.regions.contains_key(step.region) || !self.is_waiting(at, restored) {
                 continue;
             }
@@ -133,7 +138,7 @@ impl World {
             }
             // The command of an old release also promotes the keys.
             if self.groups[at].outdates_sets_of(step.restored) {
-                self.promote_keys(at, &self.replicas_of(at, restored), &[]);
+                self.promote_keys(at, &self.replicas_of(at, step.restored), &[]);
             }
             self.admit_with(at, restored, step.newer_home_sent(&self.status(at)));
         }

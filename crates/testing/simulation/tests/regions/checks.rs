@@ -1,57 +1,71 @@
 //! The end of a run, and the invariants.
 
-use std::time::Duration;
-
 use meridian_state::RegionState;
-use meridian_state::records::groups::Standing;
-use meridian_state::records::promotion::DisputeKind;
 
+use crate::fault_model::Tier;
 use crate::nodes::Nodes;
-use crate::users::{account, material};
-use crate::world::{Feature, Saved, World};
+use crate::users::material;
+use crate::world::{Saved, World};
 
-/// Rounds after which a dispute that the Regions have not settled is one for the operator.
-const DISPUTE_ROUNDS_MAX: u32 = 3;
+/// How often the operator looks at the status.
+const ROUNDS_MAX: u32 = 10;
 
 impl World {
     pub(crate) fn check_step(&self) -> Result<(), String> {
-        if let Some(violation) = self
-            .violations
-            .iter()
-            .chain(&self.ledger.violations)
-            .chain(&self.key_ledger.violations)
-            .next()
-        {
+        let ledgers = self.ledger.violations.iter().chain(&self.key_ledger.violations);
+        if let Some(violation) = self.violations.iter().chain(ledgers).next() {
             return Err(violation.clone());
         }
-        for state in &self.groups {
-            let mut keys = state.identities().access_keys_of(account(), None);
-            if let Some(key) = keys.find(|key| state.is_revoked(&key.id)) {
-                return Err(format!("{} has {} again after its deletion", state.region(), key.id));
-            }
+        if self.fault_model.tier() == Tier::Beyond {
+            return Ok(());
         }
+        self.key_ledger.decrypt_everywhere(&self.groups)?;
         self.check_single_primaries()?;
         self.check_single_writer()
     }
 
+    /// Ends a script. Whatever it has done, all Regions must then have the same data.
     pub(crate) fn finish(&mut self) -> Result<(), String> {
+        self.finish_in(Tier::Covered)
+    }
+
+    /// Lets the operator follow the status, and checks what `tier` promises about the result.
+    pub(crate) fn finish_in(&mut self, tier: Tier) -> Result<(), String> {
         self.note("the operator follows the status".to_owned());
         self.repair_faults()?;
         let survivors = self.groups.clone();
         self.all().for_each(|at| self.upgrade(at));
         self.finish_plans()?;
-        for round in 0..8 {
+        self.finish_removal()?;
+        for round in 0..ROUNDS_MAX {
             self.follow_status(round)?;
             self.check_step()?;
-            if self.is_idle() && self.check_health(&survivors).is_ok() {
+            // Even without a risk, the next digests may still have something to repair.
+            if self.is_quiet() && self.check_health(&survivors, tier).is_ok() {
                 return self.check_other_groups();
             }
         }
-        self.check_health(&survivors)?;
+        self.check_health(&survivors, tier)?;
         self.check_other_groups()
     }
 
-    fn check_health(&mut self, survivors: &[RegionState]) -> Result<(), String> {
+    fn check_health(&mut self, survivors: &[RegionState], tier: Tier) -> Result<(), String> {
+        self.check_links()?;
+        self.check_identity_owner()?;
+        self.check_revocations(survivors)?;
+        self.groups.iter().try_for_each(check_own_properties)?;
+        match tier {
+            Tier::Covered => {
+                self.check_agreement()?;
+                self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))
+            }
+            Tier::Beyond => {
+                self.keys.iter().try_for_each(|key_id| self.check_owner_of_set(*key_id))
+            }
+        }
+    }
+
+    fn check_links(&mut self) -> Result<(), String> {
         for (from, to) in self.pairs() {
             let sender = self.region(from);
             let receiver = self.region(to);
@@ -63,70 +77,43 @@ impl World {
                 ));
             }
         }
-        self.check_identities(survivors)?;
-        self.groups.iter().try_for_each(check_own_properties)?;
-        self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))
-    }
-
-    /// Returns whether the status names `node recover` as the remedy.
-    fn needs_recovery(&self, at: usize, round: u32) -> bool {
-        let is_refused = |by| {
-            by != at
-                && match self.standing(by, at) {
-                    Standing::Superseded => true,
-                    Standing::NotAdmitted => {
-                        self.groups[at].last_restore().is_none()
-                            && !self.groups[by].awaits(self.groups[at].region())
-                    }
-                    Standing::Accepted | Standing::Newer => false,
-                }
-        };
-        let is_disputed =
-            self.groups[at].disputes().any(|it| it.kind == DisputeKind::SecondPrimary);
-        !self.serves(at)
-            || self.all().any(is_refused)
-            || (is_disputed && round == DISPUTE_ROUNDS_MAX)
-    }
-
-    fn follow_status(&mut self, round: u32) -> Result<(), String> {
-        self.now = self.now.plus(Duration::from_mins(1));
-        if round == DISPUTE_ROUNDS_MAX && self.has(Feature::WrongClocks) && !self.is_idle() {
-            self.let_days_pass(32); // a restore with a date in the future outranks later ones
-        }
-        self.all().for_each(|at| self.configure(at));
-        self.settle()?;
-        for at in self.all().filter(|at| self.needs_recovery(*at, round)).collect::<Vec<_>>() {
-            self.recover(at, 0);
-        }
-        self.admit_and_settle(0)?;
-        self.compare_digests()?;
-        self.promote_newest_copy()?;
-        self.replace_missing_primaries()?;
-        if round > DISPUTE_ROUNDS_MAX {
-            self.replicate_unknown_replicas()?;
-            self.unblock_replicas();
-        }
         Ok(())
     }
 
-    pub(crate) fn check_identities(&self, survivors: &[RegionState]) -> Result<(), String> {
-        self.check_agreement()?;
+    pub(crate) fn check_identity_owner(&self) -> Result<(), String> {
         let writers = self.writers();
         let shows_risk = self.shows_risk();
-        if writers.len() != 1 || shows_risk {
+        let is_followed = |home: &usize| {
+            self.groups.iter().all(|state| state.identities().is_home(self.groups[*home].region()))
+        };
+        if writers.len() != 1 || !writers.iter().all(is_followed) || shows_risk {
             return Err(format!("{writers:?} accept identity changes; risk shown: {shows_risk}"));
         }
+        Ok(())
+    }
+
+    fn check_revocations(&self, survivors: &[RegionState]) -> Result<(), String> {
         for revocation in survivors.iter().flat_map(RegionState::revocations) {
-            if let Some(state) = self.groups.iter().find(|it| !it.is_revoked(&revocation.id)) {
-                return Err(format!("{} lacks the deletion of {}", state.region(), revocation.id));
+            let id = &revocation.id;
+            let honours = |state: &&RegionState| {
+                let identities = state.identities();
+                state.is_revoked(id)
+                    && identities.access_key(id.as_str()).is_none()
+                    && identities.by_unique_id(id.as_str()).is_none()
+            };
+            if let Some(state) = self.groups.iter().find(|state| !honours(state)) {
+                return Err(format!("{} lacks the deletion of {id}", state.region()));
             }
         }
-        Ok(())
+        self.ledger.check_revocations()
     }
 
     /// Each other group stops at its first contact. Only one with a higher rank cannot be stopped,
     /// because no Region has proof against it; its status shows the blocked links.
     fn check_other_groups(&mut self) -> Result<(), String> {
+        if self.groups.len() == 1 {
+            return Ok(()); // no Region is left that could stop them
+        }
         self.nodes.fill(Nodes::default());
         for Saved { at, state: other, .. } in std::mem::take(&mut self.stopped) {
             let current = self.groups.clone();

@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
 
 use crate::world::{Kind, World};
@@ -54,7 +55,9 @@ impl World {
 
     /// Promotes a key when no Region has answered in time.
     fn promote_keys_unasked(&mut self, at: usize, key_id: meridian_model::KeyId) {
+        let promotion = self.promotion(at, Role::Primary(key_id));
         if self.promote_key(at, key_id) {
+            self.fault_model.note(promotion);
             self.key_ledger.set(key_id).promote(at, self.now, true);
         }
     }
@@ -76,7 +79,7 @@ impl World {
 
 /// Returns Regions in which us-east-1 and eu-west-1 share a key.
 fn cluster(regions: usize, create: fn(&mut World, usize)) -> World {
-    let mut world = World::of(Kind::Impatient, regions, false);
+    let mut world = World::of(Kind::Runbook, regions, false);
     create(&mut world, US);
     world.replicate(US, world.keys[0], EU);
     world.settle().unwrap();

@@ -210,7 +210,8 @@ impl World {
         for key_id in due {
             if let Some(Delay::LastCopy(keys)) = self.groups[at].deletion_delay(key_id) {
                 self.reached.insert("the last copy of a key is kept");
-                self.key_ledger.warn(&self.groups, at, key_id, keys.0.keys().cloned().collect());
+                let missed = keys.0.keys().cloned().collect();
+                self.key_ledger.warn(&self.groups, at, key_id, missed, self.fault_model.tier());
             }
         }
     }

@@ -1,4 +1,8 @@
-//! The ledger of key sets. It judges by rows and by its own notes, never by epochs or ranks.
+//! The ledger of key sets. It judges by rows and by its own notes, and never asks which rank wins.
+//!
+//! In both tiers, key material may disappear only as [`crate::key_rows`] and [`crate::last_copies`]
+//! allow. Everything else here applies to the covered tier, as do [`crate::ciphertexts`] and
+//! [`crate::moves`].
 //!
 //! The workload never reuses a rotation period or key material, and the ledger notes which value
 //! each [`Change`] overwrote. So the rows of a copy tell its history. After every command:
@@ -8,28 +12,19 @@
 //!   may have been listed earlier instead, because the new copy can know its material by then.
 //! - Nothing may be listed unless the copies have diverged since they last agreed, or a backup from
 //!   before the end of a divergence was restored.
-//! - The key's material and state must follow the rules in [`crate::key_rows`].
 //!
-//! A change is at risk if one of these copies lacks it:
+//! A change is at risk in these cases:
 //!
-//! 1. A copy that an operator promotes by force. A promotion that the status asks for doesn't
-//!    count. A takeover counts only if a witness was wiped, a plan was ended by force, or the set
-//!    is already [contested](Divergence::Contested).
-//! 2. A copy on old nodes, or in a backup from which no running copy descends.
-//!
-//! So is a change made between such an event and the next agreement, unless it is made in the most
-//! recently promoted Region, that promotion came some seconds after all others, and no Region has
-//! been restored since. Finally, a change is at risk once restores and deletions have left it in no
-//! complete copy in a Region that has switched to records, or have left its key material nowhere.
-//!
-//! These risks return if restores bring such a copy back, and no copy remembers the agreement.
+//! 1. An operator promotes a copy that lacks it, or the change is made in another Region between
+//!    that promotion and the next agreement. Promotions that the status asks for don't count, and
+//!    neither do takeovers. [`crate::divergence`] says when the promoted copy itself may lose.
+//! 2. Restores, removals and deletions have left it in no complete copy in a Region that has
+//!    switched to records, or have left its key material nowhere.
 //!
 //! Under the rules of 0.3.0, only material that has encrypted is protected. They apply in a Region
 //! that hasn't switched. They also apply to a whole set, until its next agreement, if it is created
 //! before all Regions have switched, is changed or promoted in a Region that hasn't, or is left
 //! only in such Regions. Nodes that still run 0.3.0 also delete an import whose rotation is undone.
-//!
-//! Rows can't tell a dropped hand-over from a refused one, so the ledger never demands its listing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,10 +35,13 @@ use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
+use crate::ciphertexts::Ciphertexts;
+use crate::divergence::Divergence;
+use crate::fault_model::Tier;
 use crate::key_rows::{Rows, Transition};
 use crate::last_copies::Reliance;
-use crate::ledger::{Answer, PROMOTION_GAP};
-use crate::lineage::{Lineage, revived_risks};
+use crate::ledger::Answer;
+use crate::moves::Moves;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
@@ -99,19 +97,11 @@ struct Entry {
     repeated_in: Option<usize>,
 }
 
-/// What has happened since the copies last agreed, in order of severity.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Divergence {
-    #[default]
-    None,
-    /// There may be changes to list, but only one Region acknowledges.
-    Harmless,
-    /// Several Regions may acknowledge, and this one must win.
-    Promotion(usize),
-    /// Any copy may win.
-    Contested,
-    /// The rules of 0.3.0 apply.
-    Legacy,
+impl Entry {
+    /// Only an acknowledged change that isn't at risk is sure to stay.
+    fn may_be_lost(&self) -> bool {
+        self.is_at_risk || !self.answers.values().any(|answer| *answer == Answer::Acknowledged)
+    }
 }
 
 /// What the ledger knows about one copy. The notes stay with a backup or with stopped nodes.
@@ -121,11 +111,8 @@ pub(crate) struct Notes {
     history: BTreeSet<Change>,
     /// The versions that have encrypted here, and are still here.
     used: BTreeSet<KeyMaterialId>,
-    /// The backups from which this copy descends.
-    backups: BTreeSet<usize>,
     /// The set's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
-    lineage: Lineage<Change>,
     reliance: Reliance,
 }
 
@@ -143,35 +130,33 @@ pub(crate) struct Set {
     divergence: Divergence,
     /// The number of agreements that have ended a divergence.
     reconciliations: usize,
-    /// A promotion before this time may lose to an earlier one.
-    close_race_until: Timestamp,
+    /// The rules of 0.3.0 apply until the next agreement.
+    is_legacy: bool,
     /// Every Region that has had the key, and whether a user has ever deleted it there.
     was_deleted: BTreeMap<Region, bool>,
-    /// Each version, with every Region that has ever had it.
-    has_had: BTreeSet<(KeyMaterialId, Region)>,
+    ciphertexts: Ciphertexts,
+    pub(crate) moves: Moves,
 }
 
 impl Set {
-    pub(crate) fn is_forced(&self) -> bool {
-        self.divergence > Divergence::Harmless
+    pub(crate) const fn is_forced(&self) -> bool {
+        self.divergence.is_forced() || self.is_legacy
     }
 
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.divergence == Divergence::Legacy
+    pub(crate) const fn is_legacy(&self) -> bool {
+        self.is_legacy
     }
 
     pub(crate) fn has_deleted_key(&self) -> bool {
         self.was_deleted.values().any(|was_deleted| *was_deleted)
     }
 
-    fn escalate(&mut self, divergence: Divergence) {
-        self.divergence = self.divergence.max(divergence);
+    pub(crate) fn endangers(&self, at: usize) -> bool {
+        self.divergence.endangers(at) || self.is_legacy
     }
 
     pub(crate) fn enter(&mut self, at: usize, change: Change) {
-        if !self.copies[at].has_record() {
-            self.escalate(Divergence::Legacy);
-        }
+        self.is_legacy |= !self.copies[at].has_record();
         let overwrote = self.copies[at].rows.as_ref().and_then(|rows| match change {
             Change::Period(_) => rows.period.map(|days| Change::Period(Some(days))).or_else(|| {
                 Some(Change::Period(None)).filter(|off| self.entries.contains_key(off))
@@ -185,7 +170,7 @@ impl Set {
             overwrote,
             answers,
             needs_listing: !self.is_legacy(),
-            is_at_risk: self.is_forced() && self.divergence != Divergence::Promotion(at),
+            is_at_risk: self.endangers(at),
             repeated_in: self.entries.contains_key(&change).then_some(at),
         };
         self.entries.insert(change, entry);
@@ -196,6 +181,7 @@ impl Set {
         *self.was_deleted.entry(region.clone()).or_default() |= rows.is_none();
         let Some(rows) = rows else {
             self.copies[at] = Notes::default();
+            self.moves.forget_replica(region);
             self.give_up_unheld();
             return Vec::new();
         };
@@ -208,7 +194,6 @@ impl Set {
         let before = std::mem::replace(&mut notes.history, history);
         notes.used.retain(|id| rows.materials.contains(id));
         notes.used.extend(rows.encrypting());
-        self.has_had.extend(rows.materials.iter().map(|id| (*id, region.clone())));
         notes.rows = Some(rows);
         before.difference(&notes.history).copied().collect()
     }
@@ -221,7 +206,7 @@ impl Set {
     ) -> Result<(), String> {
         let is_shared = |loss: &LostChangeKind| !matches!(loss, LostChangeKind::Deletion(_));
         // A replica without its key material cannot pass on the changes that it has heard of.
-        if self.divergence == Divergence::None
+        if !self.divergence.allows_listing()
             && step.before.is_complete()
             && step.listed.iter().any(is_shared)
         {
@@ -251,9 +236,8 @@ impl Set {
         Ok(())
     }
 
-    /// A version must be in every member before it encrypts, and an enabled key must have all
-    /// versions in its history.
-    fn check_ciphertexts(&self, at: usize, step: &Transition<'_>) -> Result<(), String> {
+    /// An enabled key must have all versions in its own history.
+    fn check_versions(&self, at: usize, step: &Transition<'_>) -> Result<(), String> {
         let Some(after) = step.after else { return Ok(()) };
         let is_missing = |change: &Change| match change {
             Change::Rotation(id) => !after.materials.contains(id) && after.pending != Some(*id),
@@ -264,27 +248,52 @@ impl Set {
         {
             return Err("is enabled without all versions that have encrypted".to_owned());
         }
-        let current = after.key.current_material;
-        let is_first_to_use = self
-            .copies
-            .iter()
-            .flat_map(|notes| &notes.rows)
-            .filter(|rows| rows.key.current_material == current)
-            .count()
-            == 1;
-        let is_rotated = is_first_to_use
-            && step.reported().is_none_or(|copy| copy.current != current)
-            && after.set().primary == *step.region
-            && step.before.pending == current;
-        let Some(id) = current.filter(|_| is_rotated) else { return Ok(()) };
-        match after
-            .set()
-            .replicas
-            .keys()
-            .find(|region| !self.has_had.contains(&(id, (*region).clone())))
-        {
-            Some(region) => Err(format!("encrypts with {id} before {region} has it")),
-            None => Ok(()),
+        Ok(())
+    }
+
+    /// Decrypts every ciphertext in every Region.
+    fn decrypt_everywhere(&self, groups: &[RegionState], key_id: KeyId) -> Result<(), String> {
+        for (at, state) in groups.iter().enumerate() {
+            let Some(rows) = &self.copies[at].rows else { continue };
+            let may_be_undone = |id: &KeyMaterialId| {
+                self.entries.get(&Change::Rotation(*id)).is_some_and(Entry::may_be_lost)
+            };
+            let mut refused = self.ciphertexts.refused_by(at, rows);
+            let Some(id) = refused.find(|id| !(rows.is_imported() && may_be_undone(id))) else {
+                continue;
+            };
+            if !(self.ciphertexts.restored.contains(&at) && state.may_lack_material(key_id)) {
+                return Err(format!("{} cannot decrypt with {id} ({key_id})", state.region()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Follows the changes of members and of the primary in one command.
+    fn follow_moves(&mut self, at: usize, step: &Transition<'_>) -> Result<(), String> {
+        let Some(after) = step.after else { return Ok(()) };
+        if step.before.key.state != KeyState::Updating && after.key.state == KeyState::Updating {
+            self.moves.hand_over(at, after.set());
+            if self.endangers(at) {
+                self.moves.excuse_hand_over();
+            }
+        }
+        if !is_by_standby(&step.command.op) || !step.gains_role() {
+            return Ok(());
+        }
+        self.is_legacy |= !self.copies[at].has_record();
+        self.divergence.take_over();
+        self.note_close_race();
+        let verdict = self.moves.check_takeover(step.before, after);
+        if self.is_forced() { Ok(()) } else { verdict }
+    }
+
+    /// Excuses a hand-over whose recipient may refuse it.
+    fn note_refusal(&mut self, groups: &[RegionState], key_id: KeyId) {
+        let Some(to) = self.moves.recipient() else { return };
+        let key = groups.iter().find(|state| state.region() == to).and_then(|it| it.key(key_id));
+        if key.is_none_or(|key| key.state != KeyState::Enabled) {
+            self.moves.excuse_hand_over();
         }
     }
 
@@ -296,105 +305,74 @@ impl Set {
                 if !rows.any(|rows| rows.is_imported() || rows.materials.contains(id)));
             entry.is_at_risk |= lacks_material || !self.copies.iter().any(holds);
         }
-        let has_copy = self.copies.iter().any(|notes| notes.rows.is_some());
-        if has_copy && !self.copies.iter().any(Notes::has_record) {
-            self.escalate(Divergence::Legacy);
-        }
+        let rows = || self.copies.iter().flat_map(|notes| &notes.rows);
+        self.ciphertexts.retain(|id| rows().any(|rows| rows.materials.contains(id)));
+        self.is_legacy |= rows().next().is_some() && !self.copies.iter().any(Notes::has_record);
     }
 
-    /// Notes that the copy in `at` may replace all others, or be replaced by them.
-    pub(crate) fn diverge(&mut self, at: usize) {
+    fn risk_what_is_missing_in(&mut self, at: usize) {
         let notes = &self.copies[at];
-        if notes.rows.is_some() {
-            for (change, entry) in &mut self.entries {
-                entry.is_at_risk |= !notes.history.contains(change)
-                    || entry.repeated_in.is_some_and(|author| author != at);
-            }
-            self.copies[at].lineage.is_rival = true;
-            self.escalate(Divergence::Contested);
+        for (change, entry) in self.entries.iter_mut().filter(|_| notes.rows.is_some()) {
+            entry.is_at_risk |= !notes.history.contains(change)
+                || entry.repeated_in.is_some_and(|author| author != at);
         }
     }
 
     /// Notes that `at` has become the primary without a hand-over.
-    pub(crate) fn promote(&mut self, at: usize, now: Timestamp, is_forced: bool) {
-        if !self.copies[at].has_record() {
-            self.escalate(Divergence::Legacy);
-        }
+    pub(crate) fn promote(&mut self, at: usize, clock: Timestamp, is_forced: bool) {
+        self.is_legacy |= !self.copies[at].has_record();
+        self.divergence.promote(at, clock, is_forced);
+        self.moves.excuse_hand_over();
         if is_forced {
-            self.diverge(at);
+            self.moves.excuse_all();
+            self.risk_what_is_missing_in(at);
         }
-        if self.is_forced() && !self.is_legacy() {
-            let must_win = now > self.close_race_until;
-            self.divergence =
-                if must_win { Divergence::Promotion(at) } else { Divergence::Contested };
-        }
-        self.close_race_until = self.close_race_until.max(now).plus(PROMOTION_GAP);
+        self.note_close_race();
     }
 
-    fn take_over(&mut self, at: usize, is_undermined: bool) {
-        let has_record = self.copies[at].has_record();
-        self.escalate(if has_record { Divergence::Harmless } else { Divergence::Legacy });
-        if is_undermined || self.divergence == Divergence::Contested {
-            self.diverge(at);
+    fn note_close_race(&mut self) {
+        if self.divergence.is_close_race() {
+            self.moves.excuse_all();
+            (0..self.copies.len()).for_each(|at| self.risk_what_is_missing_in(at));
         }
-        self.close_race_until = self.close_race_until.plus(PROMOTION_GAP);
     }
 
     /// Notes that all Regions have switched, and that all copies have the same rows and primary.
-    pub(crate) fn agree(&mut self) {
-        self.reconciliations += usize::from(self.divergence != Divergence::None);
-        self.divergence = Divergence::None;
-        let backups: BTreeSet<usize> =
-            self.copies.iter().flat_map(|notes| &notes.backups).copied().collect();
+    pub(crate) fn agree(&mut self) -> Result<(), String> {
+        let was_legacy = std::mem::take(&mut self.is_legacy);
+        self.reconciliations += usize::from(self.divergence.allows_listing() || was_legacy);
+        self.divergence.end();
+        self.ciphertexts.restored.clear();
         for notes in &mut self.copies {
             notes.reconciliations = self.reconciliations;
-            notes.lineage = Lineage::agreed(self.reconciliations);
-            if notes.rows.is_some() {
-                notes.backups.clone_from(&backups);
-            }
         }
         for entry in self.entries.values_mut() {
             entry.is_at_risk = false;
             entry.repeated_in = None;
         }
         self.give_up_unheld();
+        if was_legacy {
+            self.moves.excuse_all();
+        }
+        let copy = self.copies.iter().find_map(|notes| notes.rows.as_ref());
+        copy.map_or(Ok(()), |rows| self.moves.check_agreement(&rows.set().primary))
     }
 
-    fn replace(&mut self, at: usize, notes: Notes) {
-        if self.is_forced() {
-            self.escalate(Divergence::Contested);
-        }
+    /// Notes that the copy in `region` is replaced by an older one, or by none.
+    fn replace(&mut self, at: usize, region: &Region, notes: Notes) {
         if notes.rows.is_some() && notes.reconciliations < self.reconciliations {
-            self.escalate(Divergence::Harmless);
+            self.divergence.allow_listing();
         }
-        let is_abandoned = notes.backups.last().is_some_and(|backup| {
-            !self.copies.iter().any(|running| running.backups.contains(backup))
-        });
         self.copies[at] = notes;
         for entry in self.entries.values_mut() {
             entry.is_at_risk |= entry.repeated_in == Some(at);
         }
         self.give_up_unheld();
-        if is_abandoned {
-            self.diverge(at);
-        }
-        self.undo_forgotten_agreement();
-    }
-
-    fn notes(&self, at: usize) -> Notes {
-        let at_risk = self.entries.iter().filter(|(_, entry)| entry.is_at_risk);
-        let mut notes = self.copies[at].clone();
-        notes.lineage.risks.extend(at_risk.map(|(change, _)| *change));
-        notes
-    }
-
-    fn undo_forgotten_agreement(&mut self) {
-        let copies =
-            self.copies.iter().filter(|notes| notes.rows.is_some()).map(|notes| &notes.lineage);
-        let Some(risks) = revived_risks(copies, self.reconciliations) else { return };
-        self.divergence = self.divergence.max(Divergence::Contested);
-        for (change, entry) in &mut self.entries {
-            entry.is_at_risk |= risks.contains(change);
+        self.ciphertexts.restored.insert(at);
+        self.moves.forget_replica(region);
+        self.moves.give_up_unheld(self.copies.iter().flat_map(|notes| &notes.rows));
+        if self.moves.recipient() == Some(region) {
+            self.moves.excuse_hand_over();
         }
     }
 }
@@ -402,10 +380,8 @@ impl Set {
 #[derive(Clone, Default)]
 pub(crate) struct KeyLedger {
     pub(crate) sets: BTreeMap<KeyId, Set>,
-    /// An operator has wiped the witness or ended a plan by force.
-    is_undermined: bool,
-    /// Some Region has continued from other data.
-    has_seen_restore: bool,
+    /// The Regions that have been restored or removed, and so may have lost a key.
+    with_lost_data: BTreeSet<Region>,
     pub(crate) violations: Vec<String>,
 }
 
@@ -421,13 +397,12 @@ impl KeyLedger {
         at: usize,
         command: &Command,
         known: u64,
+        tier: Tier,
     ) {
         if let Op::CreateKey(create) = &command.op {
             let set = self.sets.entry(create.key_id).or_default();
             set.copies.resize_with(groups.len(), Notes::default);
-            if !groups.iter().all(RegionState::has_set_records) {
-                set.escalate(Divergence::Legacy);
-            }
+            set.is_legacy = !groups.iter().all(RegionState::has_set_records);
         }
         let state = &groups[at];
         let region = groups[at].region();
@@ -443,6 +418,9 @@ impl KeyLedger {
             let used = set.copies[at].used.clone();
             let mut reliance = std::mem::take(&mut set.copies[at].reliance);
             let dropped = set.read(at, region, after.clone());
+            if let Some(after) = &after {
+                set.ciphertexts.encrypt(at, before.as_ref(), after);
+            }
             let Some(before) = &before else { continue };
             let step = Transition {
                 region,
@@ -454,15 +432,8 @@ impl KeyLedger {
                 after: after.as_ref(),
                 listed,
             };
-            if is_by_standby(&command.op) && step.gains_role() {
-                set.take_over(at, self.is_undermined);
-            }
-            if let Some(from) = groups.iter().position(|state| step.follows(state.region())) {
-                set.copies[at].lineage = set.copies[from].lineage.clone();
-            }
-            let has_key = |region: &Region| {
-                groups.iter().any(|state| state.region() == region && state.key(*key_id).is_some())
-            };
+            let moves = set.follow_moves(at, &step);
+            set.note_refusal(groups, *key_id);
             let is_strict = before.has_switched && !set.is_legacy();
             let mut verdict = step.check_material(is_strict, &used);
             reliance.follow(&step);
@@ -471,16 +442,23 @@ impl KeyLedger {
             } else if groups.iter().all(|other| other.key(*key_id).is_none()) {
                 verdict = verdict.and_then(|()| reliance.check_destruction(&set.was_deleted));
             }
-            if is_strict {
+            if is_strict && tier == Tier::Covered {
                 verdict = verdict
-                    .and_then(|()| {
-                        step.check_state(&set.was_deleted, has_key, self.has_seen_restore)
-                    })
-                    .and_then(|()| set.check_ciphertexts(at, &step))
+                    .and(moves)
+                    .and_then(|()| step.check_state())
+                    .and_then(|()| set.check_versions(at, &step))
                     .and_then(|()| set.judge(at, &dropped, &step));
             }
             self.violations.extend(verdict.err().map(|what| format!("{region} {what} ({key_id})")));
         }
+        if tier == Tier::Covered {
+            self.violations.extend(self.decrypt_everywhere(groups).err());
+        }
+    }
+
+    pub(crate) fn decrypt_everywhere(&self, groups: &[RegionState]) -> Result<(), String> {
+        let mut strict = self.sets.iter().filter(|(_, set)| !set.is_legacy());
+        strict.try_for_each(|(key_id, set)| set.decrypt_everywhere(groups, *key_id))
     }
 
     /// Notes that the status of `at` names keys in `missed` as the reason for a late deletion.
@@ -490,10 +468,18 @@ impl KeyLedger {
         at: usize,
         key_id: KeyId,
         missed: BTreeSet<Region>,
+        tier: Tier,
     ) {
-        let is_gone =
-            |state: &RegionState| missed.contains(state.region()) && state.key(key_id).is_none();
-        if !self.has_seen_restore && groups.iter().any(is_gone) {
+        // A restore also loses the markers of deleted keys, and what it knew about other Regions.
+        let is_explained = |region: &Region| {
+            self.with_lost_data.contains(region)
+                || self.with_lost_data.contains(groups[at].region())
+        };
+        let is_wrongly_missed = |state: &RegionState| {
+            let region = state.region();
+            missed.contains(region) && state.key(key_id).is_none() && !is_explained(region)
+        };
+        if tier == Tier::Covered && groups.iter().any(is_wrongly_missed) {
             self.violations.push(format!("{key_id} is kept, although no key was lost"));
         }
         self.set(key_id).copies[at].reliance.warn(missed);
@@ -506,28 +492,8 @@ impl KeyLedger {
         }
     }
 
-    /// From now on, `owner` may acknowledge changes although its standby has taken over.
-    pub(crate) fn undermine(&mut self, owner: &Region) {
-        self.is_undermined = true;
-        for set in self.sets.values_mut().filter(|set| set.divergence != Divergence::None) {
-            let follows = |at: &usize| {
-                set.copies[*at].rows.as_ref().is_some_and(|rows| {
-                    rows.set().primary == *owner && rows.key.state != KeyState::Updating
-                })
-            };
-            let (followers, others): (Vec<_>, Vec<_>) = (0..set.copies.len()).partition(follows);
-            others.into_iter().filter(|_| !followers.is_empty()).for_each(|at| set.diverge(at));
-        }
-    }
-
-    pub(crate) fn back_up(&mut self, at: usize, number: usize) {
-        for set in self.sets.values_mut().filter(|set| set.copies[at].rows.is_some()) {
-            set.copies[at].backups.insert(number);
-        }
-    }
-
     pub(crate) fn notes(&self, at: usize) -> BTreeMap<KeyId, Notes> {
-        self.sets.iter().map(|(key_id, set)| (*key_id, set.notes(at))).collect()
+        self.sets.iter().map(|(key_id, set)| (*key_id, set.copies[at].clone())).collect()
     }
 
     /// Notes that `at` continues from other data.
@@ -537,10 +503,19 @@ impl KeyLedger {
         mut saved: BTreeMap<KeyId, Notes>,
         state: &RegionState,
     ) {
-        self.has_seen_restore = true;
+        self.with_lost_data.insert(state.region().clone());
         for (key_id, set) in &mut self.sets {
             let notes = saved.remove(key_id).unwrap_or_default();
-            set.replace(at, Notes { rows: Rows::of(state, *key_id), ..notes });
+            set.replace(at, state.region(), Notes { rows: Rows::of(state, *key_id), ..notes });
+        }
+    }
+
+    /// Notes that the last Region is lost for good.
+    pub(crate) fn lose_last(&mut self, region: &Region) {
+        self.with_lost_data.insert(region.clone());
+        for set in self.sets.values_mut() {
+            set.replace(set.copies.len() - 1, region, Notes::default());
+            set.copies.pop();
         }
     }
 }

@@ -5,22 +5,15 @@
 //! - A key becomes unusable only if a user asks for that, or if it lacks imported key material.
 //! - Only a user enables a key, schedules its deletion or cancels that.
 //!
-//! [`crate::last_copies`] says when a countdown may end. Storage format 15 has no such check, and
-//! cancels deletions instead:
-//!
-//! - After any restore, a primary that waits for its replicas may be disabled and list the
-//!   deletion. So may a replica when the Region of its primary says that it has no key.
-//! - Such a primary must do so if it gives up a replica in a Region where no user ever deleted one.
+//! [`crate::last_copies`] says when a countdown may end.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_model::time::days;
 use meridian_model::{KeyId, KeyMaterialId, KeyState, OriginType, Region, Timestamp};
-use meridian_state::records::key_sets::{SetCopy, SetMessage};
-use meridian_state::records::keys::{KeyRecord, ReplicaStatus, Rotated};
+use meridian_state::records::keys::{KeyRecord, Rotated};
 use meridian_state::records::lost_changes::LostChangeKind;
-use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::{Command, MultiRegion, Op, RegionState};
 
 use crate::key_sets::WINDOW_DAYS;
@@ -79,7 +72,7 @@ impl Rows {
         self.key.current_material.filter(|id| self.is_usable() && self.materials.contains(id))
     }
 
-    fn is_usable(&self) -> bool {
+    pub(crate) fn is_usable(&self) -> bool {
         matches!(self.key.state, KeyState::Enabled | KeyState::Updating)
     }
 
@@ -104,33 +97,6 @@ pub(crate) struct Transition<'a> {
 impl Transition<'_> {
     pub(crate) fn gains_role(&self) -> bool {
         self.before.set().primary != *self.region && self.ends_as_primary()
-    }
-
-    fn message(&self) -> Option<(&Region, &SetMessage)> {
-        let (from, Delivered::Plain(Message::KeySet(message))) = self.command.op.delivery()? else {
-            return None;
-        };
-        Some((from, message))
-    }
-
-    /// Returns whether this replica has taken the copy of `sender`.
-    pub(crate) fn follows(&self, sender: &Region) -> bool {
-        self.message().is_some_and(|(from, _)| from == sender)
-            && self.reported().is_some()
-            && self.after.is_some_and(|after| after.set() != self.before.set())
-            && !self.ends_as_primary()
-    }
-
-    fn loses_primary(&self) -> bool {
-        self.message().is_some_and(|(from, message)| {
-            *from == self.before.set().primary && matches!(message, SetMessage::Absent { .. })
-        })
-    }
-
-    /// Returns the copy that the command delivers.
-    pub(crate) fn reported(&self) -> Option<&SetCopy> {
-        let (_, SetMessage::Report(report)) = self.message()? else { return None };
-        Some(&report.copy)
     }
 
     fn undoes_rotation(&self, id: KeyMaterialId) -> bool {
@@ -181,12 +147,7 @@ impl Transition<'_> {
         }
     }
 
-    pub(crate) fn check_state(
-        &self,
-        was_deleted: &BTreeMap<Region, bool>,
-        has_key: impl Fn(&Region) -> bool,
-        has_seen_restore: bool,
-    ) -> Result<(), String> {
+    pub(crate) fn check_state(&self) -> Result<(), String> {
         let before = self.before;
         let Some(after) = self.after else { return Ok(()) };
         if let Op::EnableKey(_)
@@ -198,26 +159,8 @@ impl Transition<'_> {
         }
         let from = before.key.state;
         let to = after.key.state;
-        let was_waiting = from == KeyState::PendingReplicaDeletion && self.ends_as_primary();
-        let hands_back = from == KeyState::PendingReplicaDeletion
-            && self.reported().is_some_and(|copy| {
-                copy.record.owner().region == *self.region && copy.record.rank.position == 0
-            });
-        let may_cancel = !self.checks_last_copy
-            && has_seen_restore
-            && (was_waiting || hands_back || self.loses_primary());
         let is_cancelled = before.key.deletion.is_some() && after.key.deletion.is_none();
         let is_listed = self.listed.iter().any(|loss| matches!(loss, LostChangeKind::Deletion(_)));
-        let is_given_up = |region: &Region| {
-            // A replica may be created just after its Region has said that it has none.
-            let is_new =
-                before.set().replicas[region] == ReplicaStatus::Reserved && has_key(region);
-            was_deleted.get(region) == Some(&false)
-                && !is_new
-                && (after.due().is_some() || !after.set().replicas.contains_key(region))
-        };
-        let must_cancel =
-            !self.checks_last_copy && was_waiting && before.set().replicas.keys().any(is_given_up);
         let earliest = before.due().unwrap_or_else(|| self.command.at.plus(days(WINDOW_DAYS)));
         let fault = if before.is_complete() && !before.is_usable() && after.is_usable() {
             "enables the key unasked"
@@ -227,12 +170,8 @@ impl Transition<'_> {
             "schedules a deletion unasked"
         } else if after.due().is_some_and(|due| due < earliest) {
             "shortens the countdown"
-        } else if is_cancelled && !may_cancel {
+        } else if is_cancelled || is_listed {
             "cancels an acknowledged deletion"
-        } else if is_cancelled != is_listed {
-            "must list a deletion exactly when it cancels one"
-        } else if must_cancel && !is_cancelled {
-            "takes a lost replica for a deleted one"
         } else {
             return Ok(());
         };

@@ -1,17 +1,21 @@
 //! The key-set workload, the operator commands that promote keys, and the checks that compare
 //! Regions. Single changes are judged by the [ledger](crate::key_ledger).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, KeyMaterialId, KeyState};
 use meridian_state::operator::promotion::Inquiry;
-use meridian_state::records::command::{ImportKind, ImportMaterial, Promote};
+use meridian_state::records::command::{ImportKind, ImportMaterial, Promote, UpdatePrimaryRegion};
 use meridian_state::records::keys::ReplicaStatus;
-use meridian_state::records::promotion::DisputeKind;
+use meridian_state::records::promotion::{DisputeKind, PromoteRefusal};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::tables::plans::Acknowledgement;
 use meridian_state::{Command, Op, RegionState};
 
+use crate::fault_model::Tier;
 use crate::imports::import_of;
+use crate::key_ledger::Set;
 use crate::key_rows::Rows;
 use crate::users::material;
 use crate::world::{World, choose, try_command};
@@ -52,7 +56,7 @@ impl World {
         }
     }
 
-    fn enable_key(&mut self, at: usize, key_id: KeyId) {
+    pub(crate) fn enable_key(&mut self, at: usize, key_id: KeyId) {
         self.request(at, &format!("enables {key_id}"), Op::EnableKey(key_id));
     }
 
@@ -61,7 +65,7 @@ impl World {
         self.propose(at, format!("schedules the deletion of {key_id}"), op);
     }
 
-    fn cancel_deletion(&mut self, at: usize, key_id: KeyId) {
+    pub(crate) fn cancel_deletion(&mut self, at: usize, key_id: KeyId) {
         self.request(
             at,
             &format!("cancels the deletion of {key_id}"),
@@ -71,13 +75,16 @@ impl World {
 
     /// Promotes keys by force, after the `reachable` Regions have answered.
     pub(crate) fn promote_keys(&mut self, at: usize, keys: &[KeyId], reachable: &[usize]) {
+        let promotion = |key_id: &KeyId| (*key_id, self.promotion(at, Role::Primary(*key_id)));
+        let mut promotions: BTreeMap<_, _> = keys.iter().map(promotion).collect();
         for key_id in self.ask_and_promote_keys(at, keys, reachable) {
+            self.fault_model.note(promotions.remove(&key_id).unwrap());
             self.key_ledger.set(key_id).promote(at, self.groups[at].clock(), true);
         }
     }
 
     /// Returns the keys that were promoted.
-    fn ask_and_promote_keys(
+    pub(crate) fn ask_and_promote_keys(
         &mut self,
         at: usize,
         keys: &[KeyId],
@@ -102,8 +109,11 @@ impl World {
     }
 
     pub(crate) fn promote_key(&mut self, at: usize, key_id: KeyId) -> bool {
-        if self.groups[at].can_promote(key_id).is_err() {
-            return false;
+        match self.groups[at].can_promote(key_id) {
+            Ok(()) => {}
+            // With a new signature, a primary can be promoted again.
+            Err(PromoteRefusal::AlreadyPrimary) if self.requires_signatures => {}
+            Err(_) => return false,
         }
         let generation = self.groups[at].set_generation_to_promote(key_id, self.time(at));
         self.sign(at, Role::Primary(key_id), generation, at);
@@ -125,18 +135,10 @@ impl World {
         Ok(())
     }
 
-    /// Applies the remedy for other keys that have no primary.
-    pub(crate) fn replace_missing_primaries(&mut self) -> Result<(), String> {
-        for at in self.all() {
-            let keys = self.disputed_keys(at, DisputeKind::MissingPrimary);
-            if !keys.is_empty() && self.is_idle() {
-                self.note(format!("{}: shows a missing primary", self.region(at)));
-                let promoted =
-                    self.ask_and_promote_keys(at, &keys, &self.all().collect::<Vec<_>>());
-                self.note_lossless_promotions(at, promoted)?;
-            }
-        }
-        Ok(())
+    /// Promotes keys because the status says so. The ledger excuses no loss for it.
+    pub(crate) fn promote_keys_as_told(&mut self, at: usize, keys: &[KeyId]) -> Result<(), String> {
+        let promoted = self.ask_and_promote_keys(at, keys, &self.all().collect::<Vec<_>>());
+        self.note_lossless_promotions(at, promoted)
     }
 
     fn note_lossless_promotions(&mut self, at: usize, keys: Vec<KeyId>) -> Result<(), String> {
@@ -147,25 +149,8 @@ impl World {
         self.settle()
     }
 
-    /// Applies the remedy for replicas that their primary doesn't know.
-    pub(crate) fn replicate_unknown_replicas(&mut self) -> Result<(), String> {
-        for at in self.all() {
-            for key_id in self.disputed_keys(at, DisputeKind::UnknownReplica) {
-                for primary in self.primaries(key_id) {
-                    self.cancel_deletion(primary, key_id);
-                    self.import_missing(primary, key_id);
-                    self.enable_key(primary, key_id);
-                    self.reserve_replica(primary, key_id, at);
-                }
-                self.settle()?;
-            }
-        }
-        Ok(())
-    }
-
     /// Returns whether even a careful operator may have to act on what the status shows. A deleted
-    /// key can neither name its successor nor introduce a replica, and a hand-over from before the
-    /// switch has no history.
+    /// key can't name its successor, and a hand-over from before the switch has no history.
     pub(crate) fn may_need_operator(&self, key_id: KeyId) -> bool {
         let set = &self.key_ledger.sets[&key_id];
         match self.shown_dispute(key_id) {
@@ -173,34 +158,8 @@ impl World {
             Some(DisputeKind::SecondPrimary) => {
                 self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
             }
-            Some(DisputeKind::UnknownReplica) => {
-                let has_no_proof = |at: usize| self.groups[at].materials_of(key_id).count() == 0;
-                let is_unknown = |at: &usize| {
-                    self.disputed_keys(*at, DisputeKind::UnknownReplica).contains(&key_id)
-                };
-                set.has_deleted_key() && self.all().filter(is_unknown).all(has_no_proof)
-            }
-            None => false,
+            Some(DisputeKind::UnknownReplica) | None => false,
         }
-    }
-
-    /// Applies the remedy for replicas that need a promotion, but are refused one.
-    pub(crate) fn unblock_replicas(&mut self) {
-        for at in self.all() {
-            for key_id in self.disputed_keys(at, DisputeKind::MissingPrimary) {
-                if Rows::of(&self.groups[at], key_id).is_some_and(|rows| !rows.is_complete()) {
-                    self.schedule_deletion(at, key_id);
-                    self.let_days_pass(31);
-                } else {
-                    self.cancel_deletion(at, key_id);
-                }
-            }
-        }
-    }
-
-    fn disputed_keys(&self, at: usize, kind: DisputeKind) -> Vec<KeyId> {
-        let disputes = self.groups[at].disputes().filter(|dispute| dispute.kind == kind);
-        disputes.map(|dispute| dispute.key_id).collect()
     }
 
     fn shown_dispute(&self, key_id: KeyId) -> Option<DisputeKind> {
@@ -212,12 +171,33 @@ impl World {
         self.all().filter(move |at| self.groups[*at].key(key_id).is_some())
     }
 
-    /// Tries a shared change on a clone, after enabling the key as its user could.
-    fn accepts_change(&self, at: usize, key_id: KeyId) -> bool {
+    /// Returns a clone in which the key is enabled, as far as its user could do that.
+    fn with_enabled_key(&self, at: usize, key_id: KeyId) -> RegionState {
         let mut state = self.groups[at].clone();
+        for op in [Op::CancelKeyDeletion(key_id), Op::EnableKey(key_id)] {
+            if state.key(key_id).is_some_and(|key| key.state != KeyState::Enabled) {
+                try_command(&mut state, &Command { at: self.now, op });
+            }
+        }
+        state
+    }
+
+    /// Tries ReplicateKey and UpdatePrimaryRegion on a clone.
+    fn accepts_move(&self, at: usize, key_id: KeyId) -> bool {
+        let mut state = self.with_enabled_key(at, key_id);
         let mut accepts = |op| try_command(&mut state, &Command { at: self.now, op });
-        accepts(Op::CancelKeyDeletion(key_id));
-        accepts(Op::EnableKey(key_id));
+        self.serves(at)
+            && self.all().filter(|to| *to != at).any(|to| {
+                let update =
+                    UpdatePrimaryRegion { key_id, region: self.region(to), request: Vec::new() };
+                accepts(self.reservation(key_id, to).1) || accepts(Op::UpdatePrimaryRegion(update))
+            })
+    }
+
+    /// Tries to change the rotation on a clone.
+    fn accepts_change(&self, at: usize, key_id: KeyId) -> bool {
+        let mut state = self.with_enabled_key(at, key_id);
+        let mut accepts = |op| try_command(&mut state, &Command { at: self.now, op });
         let change = if self.imported.contains(&key_id) {
             let known = &self.groups[at];
             for row in known.permanent_versions(key_id) {
@@ -234,45 +214,73 @@ impl World {
         self.serves(at) && accepts(change)
     }
 
-    fn would_acknowledge(&self, at: usize, key_id: KeyId) -> bool {
+    fn is_granted(&self, at: usize, key_id: KeyId) -> bool {
         let state = &self.groups[at];
-        let is_granted = match state.acknowledgement(state.ticket(Role::Primary(key_id))) {
+        match state.acknowledgement(state.ticket(Role::Primary(key_id))) {
             Acknowledgement::Granted => true,
             Acknowledgement::Withheld => false,
             Acknowledgement::Pending(own) => self.standby_confirms(at, own, 0),
-        };
-        is_granted && self.accepts_change(at, key_id)
+        }
     }
 
     pub(crate) fn check_single_primaries(&self) -> Result<(), String> {
-        for (key_id, _) in self.key_ledger.sets.iter().filter(|(_, set)| !set.is_forced()) {
-            let primaries = self.primaries(*key_id);
-            let writers = primaries.iter().filter(|at| self.would_acknowledge(**at, *key_id));
-            if primaries.len() > 1 && writers.count() > 1 {
-                return Err(format!("several of {primaries:?} acknowledge changes to {key_id}"));
+        for (&key_id, _) in self.key_ledger.sets.iter().filter(|(_, set)| !set.is_forced()) {
+            let mut primaries = self.primaries(key_id);
+            if primaries.len() > 1 {
+                primaries.retain(|at| self.is_granted(*at, key_id));
+            }
+            if primaries.len() > 1 {
+                primaries.retain(|at| {
+                    self.accepts_change(*at, key_id) || self.accepts_move(*at, key_id)
+                });
+            }
+            if primaries.len() > 1 {
+                return Err(format!("all of {primaries:?} acknowledge changes to {key_id}"));
             }
         }
         Ok(())
     }
 
-    /// Returns the sets for which the status says that all is well.
+    /// Returns the sets for which the status of idle Regions says that all is well.
     fn quiet_sets(&self) -> Vec<KeyId> {
-        let is_quiet = self.is_idle() && self.groups.iter().all(RegionState::has_set_records);
-        let keys = self.keys.iter().copied();
-        keys.filter(|key_id| is_quiet && self.shown_dispute(*key_id).is_none()).collect()
+        let have_switched = self.groups.iter().all(RegionState::has_set_records);
+        let is_quiet = |key_id: &KeyId| {
+            have_switched && self.shown_dispute(*key_id).is_none() && !self.has_outsider(*key_id)
+        };
+        self.keys.iter().copied().filter(is_quiet).collect()
     }
 
-    pub(crate) fn note_agreed_sets(&mut self) {
+    /// Returns whether the status shows that a key of this set depends on a removed Region.
+    fn has_outsider(&self, key_id: KeyId) -> bool {
+        let Some(lost) = &self.lost_region else { return false };
+        self.groups.iter().any(|state| {
+            let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
+            set.is_some_and(|set| set.regions().any(|region| region == lost))
+                && state.removed_primary().or(state.removed_replica()).is_some()
+        })
+    }
+
+    /// Tells the ledger which sets of the idle Regions agree. Returns whether all do.
+    pub(crate) fn note_agreed_sets(&mut self) -> Result<bool, String> {
+        let mut agreed = 0;
         for key_id in self.quiet_sets() {
             if self.disagreement(key_id).is_none() {
-                self.key_ledger.set(key_id).agree();
+                agreed += 1;
+                let verdict = self.key_ledger.sets.get_mut(&key_id).map_or(Ok(()), Set::agree);
+                if self.fault_model.tier() == Tier::Covered {
+                    verdict?;
+                }
             }
         }
+        Ok(agreed == self.keys.len())
     }
 
     /// If the status says that all is well after a comparison of digests, it must be. What the
     /// rules of 0.3.0 have left behind has until the end of the run.
     pub(crate) fn check_quiet_sets(&self) -> Result<(), String> {
+        if self.fault_model.tier() == Tier::Beyond || !self.is_idle() {
+            return Ok(());
+        }
         let quiet = self.quiet_sets().into_iter();
         let mut strict = quiet.filter(|key_id| !self.key_ledger.sets[key_id].is_legacy());
         strict.try_for_each(|key_id| self.check_set(key_id))
@@ -280,17 +288,41 @@ impl World {
 
     /// Checks that the set is healthy, or that it shows a missing primary that no key can replace.
     pub(crate) fn check_set(&self, key_id: KeyId) -> Result<(), String> {
+        self.check_set_for(key_id, self.disagreement(key_id))
+    }
+
+    /// The same, but demands only that all keys follow one primary, which accepts changes.
+    pub(crate) fn check_owner_of_set(&self, key_id: KeyId) -> Result<(), String> {
+        let named: BTreeSet<_> = self
+            .groups
+            .iter()
+            .filter_map(|state| Some(&state.key(key_id)?.multi_region.as_ref()?.primary))
+            .collect();
+        let has_one_owner = named.len() <= 1 && named.len() == self.primaries(key_id).len();
+        self.check_set_for(key_id, (!has_one_owner).then_some("there isn't exactly one primary"))
+    }
+
+    fn check_set_for(&self, key_id: KeyId, disagreement: Option<&str>) -> Result<(), String> {
         let rows = |at: usize| Rows::of(&self.groups[at], key_id).unwrap();
         let is_stuck =
             |at| !rows(at).is_complete() || rows(at).key.state == KeyState::PendingDeletion;
+        let is_lost_cause = |at| !rows(at).is_complete();
         let primaries = self.primaries(key_id);
-        let fault = match (self.shown_dispute(key_id), self.disagreement(key_id)) {
+        let fault = match (self.shown_dispute(key_id), disagreement) {
             (Some(DisputeKind::MissingPrimary), _)
                 if primaries.is_empty() && self.holders(key_id).all(is_stuck) =>
             {
                 return Ok(());
             }
             (Some(kind), _) => format!("the status keeps showing {kind:?}"),
+            (None, Some(_))
+                if self.has_outsider(key_id) && self.holders(key_id).all(is_lost_cause) =>
+            {
+                return Ok(());
+            }
+            (None, Some(fault)) if self.has_outsider(key_id) => {
+                format!("the status keeps showing a removed Region, and {fault}")
+            }
             (None, Some(fault)) => format!("the status shows nothing, but {fault}"),
             _ if primaries.iter().all(|at| self.accepts_change(*at, key_id)) => return Ok(()),
             _ => "the primary refuses changes".to_owned(),

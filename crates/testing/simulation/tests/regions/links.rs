@@ -1,6 +1,6 @@
 //! Links between the groups that run, with the handshake of `replication`.
 
-use meridian_state::records::command::Arrival;
+use meridian_state::records::command::{Arrival, COMMAND_FORMAT};
 use meridian_state::records::groups::{
     GroupChange, GroupId, Introduction, PeerGroup, SignedGroup, Standing,
 };
@@ -24,6 +24,12 @@ pub(crate) struct MessageId {
 pub(crate) struct Envelope {
     id: MessageId,
     op: Op,
+}
+
+impl Envelope {
+    pub(crate) const fn is_from(&self, at: usize) -> bool {
+        self.id.from == at
+    }
 }
 
 impl World {
@@ -158,7 +164,7 @@ impl World {
     /// Returns the running Region that has sent the message in `op`, unless it is a revocation.
     pub(crate) fn source_of_rows(&self, op: &Op) -> Option<usize> {
         let (from, message) = op.delivery()?;
-        let from = self.position(from);
+        let from = self.position(from)?;
         let is_replaced = matches!(op, Op::ApplyMessageOf(group, _) if *group != self.group(from));
         (!is_replaced
             && !matches!(message, Delivered::Plain(Message::Revoked(_) | Message::RevokedFor(..))))
@@ -196,8 +202,15 @@ impl World {
     /// Delivers messages until no link has any.
     pub(crate) fn settle(&mut self) -> Result<(), String> {
         self.settle_links(&self.pairs())?;
-        self.note_agreed_sets();
-        self.check_status()
+        let is_idle = self.is_idle();
+        let have_sets_agreed = is_idle && self.note_agreed_sets()?;
+        let have_identities_agreed = self.check_identity_status(is_idle)?;
+        let is_upgraded = self.groups.iter().all(|state| state.format() == COMMAND_FORMAT);
+        if have_sets_agreed && have_identities_agreed && is_upgraded {
+            self.reached.extend(self.fault_model.lost_region().map(|_| "a disaster ends"));
+            self.fault_model.note_agreement();
+        }
+        Ok(())
     }
 
     pub(crate) fn settle_links(&mut self, links: &[(usize, usize)]) -> Result<(), String> {

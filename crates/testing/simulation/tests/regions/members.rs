@@ -16,7 +16,7 @@ const AP: usize = 2;
 
 /// Returns three Regions, and a key that us-east-1 shares with eu-west-1.
 fn cluster(create: fn(&mut World, usize)) -> (World, KeyId) {
-    let mut world = World::of(Kind::Impatient, 3, false);
+    let mut world = World::of(Kind::Runbook, 3, false);
     create(&mut world, US);
     let key_id = world.keys[0];
     world.replicate(US, key_id, EU);
@@ -246,7 +246,7 @@ fn old_nodes_cannot_say_that_a_replica_in_their_successor_was_deleted() {
     world.admit(US, AP);
     world.replicate(US, key_id, AP);
     world.settle().unwrap();
-    world.replace_group(old_nodes, "runs on the old nodes");
+    world.replace_disks(old_nodes, "runs on the old nodes");
     world.promote_keys(EU, &[key_id], &[]);
     world.schedule_deletion(EU, key_id);
     world.await_answers(EU, &[AP]);

@@ -1,15 +1,16 @@
-//! Operator commands, given at any time and in any order.
+//! Operator commands, and the careless operator, who gives them at any time and in any order.
 
 use std::collections::BTreeMap;
 
 use meridian_fuzz_support::Seed;
-use meridian_model::{KeyId, Partition};
+use meridian_model::{KeyId, Partition, Region};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::RestorePlan;
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 use meridian_state::{Command, Op, RegionState};
 
 use crate::clocks::GRACE;
+use crate::fault_model::Intervention;
 use crate::ledger::Notes;
 use crate::nodes::Nodes;
 use crate::world::{Saved, World, choose, try_command};
@@ -36,9 +37,9 @@ impl World {
         Ok(())
     }
 
-    pub(crate) fn promote_anything(&mut self, at: usize, from: usize, seed: &mut Seed) {
+    fn promote_anything(&mut self, at: usize, from: usize, seed: &mut Seed) {
         if seed.below(2) == 0 {
-            self.promote_keys(at, &self.replicas_of(at, from), &self.reachable(seed));
+            self.promote_keys(at, &self.replicas_of(at, &self.region(from)), &self.reachable(seed));
         } else {
             self.promote_home(at, &self.reachable(seed));
         }
@@ -51,17 +52,15 @@ impl World {
         self.violations.extend(result.err());
     }
 
-    fn reachable(&self, seed: &mut Seed) -> Vec<usize> {
+    pub(crate) fn reachable(&self, seed: &mut Seed) -> Vec<usize> {
         let mut links = seed.derive("reachable");
         self.all().filter(|_| links.below(2) == 0).collect()
     }
 
     pub(crate) fn back_up(&mut self, at: usize) {
-        if self.serves(at) {
+        if self.serves(at) && !self.is_removing() {
             self.note(format!("{}: backup {}", self.region(at), self.backups.len()));
-            let is_shared = self.is_idle() && !self.shows_risk();
-            self.ledger.back_up(at, self.backups.len(), is_shared);
-            self.key_ledger.back_up(at, self.backups.len());
+            self.fault_model.note_backup(self.region(at), self.backups.len());
             self.backups.push(self.save(at));
         }
     }
@@ -85,15 +84,18 @@ impl World {
         if backup.state.format() < self.formats[at] {
             self.reached.insert("a backup in the old format is restored after the upgrade");
         }
-        let is_abandoned = self.ledger.is_abandoned(number);
+        self.fault_model.note(Intervention::Restore { region: self.region(at), backup: number });
         self.begin_group(backup, &format!("is restored from backup {number}"), node);
-        if is_abandoned {
-            self.ledger.diverge(at);
-        }
     }
 
     pub(crate) fn recover(&mut self, at: usize, node: u64) {
+        self.fault_model.note(Intervention::RecoveryOrRemoval(self.region(at)));
         self.begin_group(self.save(at), "is recovered", node);
+    }
+
+    /// Recovers a Region because the status says so, which is no further disaster.
+    pub(crate) fn recover_as_told(&mut self, at: usize) {
+        self.begin_group(self.save(at), "is recovered", 0);
     }
 
     fn begin_group(&mut self, mut saved: Saved, what: &str, node: u64) {
@@ -141,24 +143,24 @@ impl World {
         let state = RegionState::new(self.region(at), Partition::Aws);
         let notes = Notes::default();
         let key_notes = BTreeMap::new();
-        self.replace_group(Saved { at, state, notes, key_notes }, "starts empty");
+        self.replace_disks(Saved { at, state, notes, key_notes }, "starts empty");
     }
 
     fn start_old_nodes(&mut self, at: usize, seed: &mut Seed) {
         let own = (0..self.stopped.len()).filter(|number| self.stopped[*number].at == at);
         if let Some(number) = choose(seed, own) {
             let saved = self.stopped.remove(number);
-            self.replace_group(saved, &format!("runs on the old nodes {number}"));
-            self.key_ledger.sets.values_mut().for_each(|set| set.diverge(at));
-            self.ledger.diverge(at);
+            self.replace_disks(saved, &format!("runs on the old nodes {number}"));
         }
     }
 
-    pub(crate) fn replace_group(
-        &mut self,
-        Saved { at, state, notes, key_notes, .. }: Saved,
-        what: &str,
-    ) {
+    /// Starts a Region on other disks, without a restore.
+    pub(crate) fn replace_disks(&mut self, saved: Saved, what: &str) {
+        self.fault_model.note(Intervention::Mistake("a Region on other disks"));
+        self.replace_group(saved, what);
+    }
+
+    fn replace_group(&mut self, Saved { at, state, notes, key_notes }: Saved, what: &str) {
         self.note(format!("{}: {what}", self.region(at)));
         self.abort_requests(at);
         self.stopped.push(self.save(at));
@@ -192,8 +194,8 @@ impl World {
         self.commit(at, Op::KeepSignedPromotions(vec![promotion]));
     }
 
-    pub(crate) fn replicas_of(&self, at: usize, from: usize) -> Vec<KeyId> {
-        self.groups[at].promotable(Some(&self.region(from)), None).map(|key| key.key_id).collect()
+    pub(crate) fn replicas_of(&self, at: usize, from: &Region) -> Vec<KeyId> {
+        self.groups[at].promotable(Some(from), None).map(|key| key.key_id).collect()
     }
 
     pub(crate) fn fail_back(&mut self, at: usize, to: usize) {

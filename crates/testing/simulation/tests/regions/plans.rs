@@ -10,6 +10,7 @@ use meridian_state::records::plans::{
 use meridian_state::records::signed_promotions::OperatorSignature;
 use meridian_state::{Command, RegionState, apply};
 
+use crate::fault_model::{Intervention, Tier};
 use crate::world::{Kind, World, choose};
 
 #[derive(Clone)]
@@ -19,20 +20,19 @@ pub(crate) struct Plans {
     pub(crate) decisions: Vec<Decision>,
     /// Owner and pairing of all reports that a standby has joined.
     joined: Vec<(usize, u64)>,
-    /// An operator has wiped the witness or ended a plan by force.
-    are_undermined: bool,
 }
 
 impl Plans {
     pub(crate) fn new() -> Self {
         let witness = RegionState::new("meridian-witness-1".parse().unwrap(), Partition::Aws);
-        Self { witness, decisions: Vec::new(), joined: Vec::new(), are_undermined: false }
+        Self { witness, decisions: Vec::new(), joined: Vec::new() }
     }
 }
 
 impl World {
-    pub(crate) fn position(&self, region: &Region) -> usize {
-        self.groups.iter().position(|state| state.region() == region).unwrap()
+    /// Returns `None` for a Region that is lost for good.
+    pub(crate) fn position(&self, region: &Region) -> Option<usize> {
+        self.groups.iter().position(|state| state.region() == region)
     }
 
     fn plan_of(&self, at: usize) -> Option<OwnPlan> {
@@ -63,11 +63,9 @@ impl World {
         match (seed.below(40), decision) {
             (0, _) => self.enable(at, other, false),
             (1, _) => self.disable(at, seed),
-            (2, _) if self.kind == Kind::CarelessWithPlans => {
-                self.plans.witness = Plans::new().witness;
-                self.all().for_each(|owner| self.undermine_plan(owner));
-            }
-            (2..6, _) => self.offer(at),
+            (2, _) if seed.below(2) == 0 => self.replace_witness(),
+            (2..4, _) => self.resume_plan(at),
+            (4..6, _) => self.offer(at),
             (6..13, _) => self.pair(at)?,
             (13..15, _) => self.decide(at, Verdict::Alone),
             (15..17, _) => self.decide(at, Verdict::Replaced),
@@ -112,32 +110,43 @@ impl World {
 
     fn disable(&mut self, at: usize, seed: &mut Seed) {
         let Some(own) = self.plan_of(at).filter(|_| self.serves(at)) else { return };
-        let standby = self.position(&own.plan.terms.standby);
-        let dismissal = StandbyChange::Dismiss(own.plan.id(), own.pairing);
-        let consent = if self.kind == Kind::CarelessWithPlans && seed.below(2) == 0 {
-            self.undermine_plan(at);
+        let consent = if self.kind.tier() == Tier::Beyond && seed.below(2) == 0 {
+            self.fault_model.note(Intervention::Mistake("a plan that is ended by force"));
             Consent::Forced
-        } else if own.phase == Phase::Paired
-            && !self.groups[standby].may_have_forgotten_plan(&own.plan.terms.owner)
-            && self.connect(at, standby)
-            && self.request(standby, "dismisses", dismissal.into())
-        {
-            Consent::OfStandby
         } else {
-            Consent::Alone
+            self.ask_for_consent(at, &own)
         };
         self.request(at, "ends its plan", OwnerChange::Disable(own.plan.serial, consent).into());
     }
 
-    /// From now on, `owner` may acknowledge changes although its standby has taken over.
-    fn undermine_plan(&mut self, owner: usize) {
-        self.plans.are_undermined = true;
-        self.abort_identity_requests(owner);
-        let region = self.region(owner);
-        self.key_ledger.undermine(&region);
-        let follows = |at: usize| self.groups[at].identities().is_home(&region);
-        for at in self.all().filter(|at| follows(owner) && !follows(*at)) {
-            self.ledger.diverge(at);
+    /// The state machine refuses [`Consent::Alone`] unless the owner is alone.
+    fn ask_for_consent(&mut self, at: usize, own: &OwnPlan) -> Consent {
+        let Some(standby) = self.position(&own.plan.terms.standby) else { return Consent::Alone };
+        let dismissal = StandbyChange::Dismiss(own.plan.id(), own.pairing);
+        let agrees = own.phase == Phase::Paired
+            && !self.groups[standby].may_have_forgotten_plan(&own.plan.terms.owner)
+            && self.connect(at, standby)
+            && self.request(standby, "dismisses", dismissal.into());
+        if agrees { Consent::OfStandby } else { Consent::Alone }
+    }
+
+    fn replace_witness(&mut self) {
+        self.note("the witness is replaced by an empty one".to_owned());
+        self.reached.insert("the witness is replaced");
+        self.plans.witness = Plans::new().witness;
+    }
+
+    /// Begins a plan anew that a restore has interrupted, or that the witness has forgotten.
+    fn resume_plan(&mut self, at: usize) {
+        let is_forgotten = |own: &OwnPlan| self.plans.witness.case(&own.plan.id()).is_none();
+        if let Some(own) = self.plan_of(at).filter(is_forgotten).filter(|_| self.serves(at)) {
+            let interruption =
+                OwnerChange::Interrupt(own.plan.serial, self.ask_for_consent(at, &own));
+            self.request(at, "interrupts its plan", interruption.into());
+        }
+        let Some(Plan { terms, .. }) = self.groups[at].interrupted_plan().cloned() else { return };
+        if let Some(standby) = self.position(&terms.standby) {
+            self.enable(at, standby, terms.requires_standby);
         }
     }
 
@@ -150,7 +159,7 @@ impl World {
     /// Offers a pairing, and lets the standby answer.
     pub(crate) fn pair(&mut self, at: usize) -> Result<(), String> {
         let Some(own) = self.plan_of(at) else { return Ok(()) };
-        let standby = self.position(&own.plan.terms.standby);
+        let Some(standby) = self.position(&own.plan.terms.standby) else { return Ok(()) };
         self.offer(at);
         self.exchange(at, standby, 64)?;
         let watch = self.groups[standby].watch(&own.plan.id());
@@ -167,7 +176,9 @@ impl World {
     }
 
     fn finish_return(&mut self, seed: &mut Seed) {
-        if let Some((at, pairing)) = choose(seed, self.plans.joined.iter().copied()) {
+        if let Some((at, pairing)) = choose(seed, self.plans.joined.iter().copied())
+            && at < self.groups.len()
+        {
             self.commit(at, OwnerChange::Return(pairing).into());
         }
     }
@@ -205,20 +216,20 @@ impl World {
     pub(crate) fn replace(&mut self, at: usize) {
         self.decide(at, Verdict::Replaced);
         let Some(decision) = self.plans.decisions.last().cloned() else { return };
-        let standby = self.position(&decision.terms.standby);
+        let Some(standby) = self.position(&decision.terms.standby) else { return };
         if self.take_over(decision) {
             self.take_over_page(standby, at);
         }
     }
 
     pub(crate) fn learn(&mut self, decision: Decision) {
-        let at = self.position(&decision.terms.owner);
+        let Some(at) = self.position(&decision.terms.owner) else { return };
         let what = format!("learns {:?} in {}", decision.verdict, decision.pairing);
         self.request(at, &what, OwnerChange::Learn(decision).into());
     }
 
     pub(crate) fn take_over(&mut self, decision: Decision) -> bool {
-        let at = self.position(&decision.terms.standby);
+        let Some(at) = self.position(&decision.terms.standby) else { return false };
         let owner = decision.terms.owner.clone();
         let signed = SignedDecision { decision, signature: vec![], certificate: vec![] };
         let what = format!("takes over from {owner}");
@@ -230,13 +241,16 @@ impl World {
                 .extend(self.groups[at].unsettled(&owner).map(|_| "a standby skips a role"));
         }
         if has_begun && was_home && !self.groups[at].identities().is_home(&owner) {
-            self.ledger.take_over(at, self.plans.are_undermined);
+            self.ledger.take_over();
         }
         has_begun
     }
 
     pub(crate) fn take_over_page(&mut self, at: usize, owner: usize) {
-        let owner = self.region(owner);
+        self.take_over_page_of(at, self.region(owner));
+    }
+
+    fn take_over_page_of(&mut self, at: usize, owner: Region) {
         if self.groups[at]
             .watch_of(&owner)
             .is_some_and(|it| matches!(it.phase, WatchPhase::TakingOver(_)))
@@ -253,6 +267,9 @@ impl World {
     /// without any help.
     pub(crate) fn finish_plans(&mut self) -> Result<(), String> {
         self.pairs().into_iter().for_each(|(at, owner)| self.take_over_page(at, owner));
+        if let Some(lost) = self.lost_region.clone() {
+            self.all().for_each(|at| self.take_over_page_of(at, lost.clone()));
+        }
         if self.kind != Kind::CarefulWithPlans {
             return Ok(());
         }
@@ -269,8 +286,8 @@ impl World {
             self.settle()?;
             self.promote_newest_copy()?;
         }
-        let survivors = self.groups.clone();
-        self.check_identities(&survivors)?;
+        self.check_identity_owner()?;
+        self.check_agreement()?;
         self.keys
             .iter()
             .filter(|key_id| !self.may_need_operator(**key_id))
@@ -279,7 +296,7 @@ impl World {
             self.settle()?;
             self.pair(at)?;
             let Some(own) = self.plan_of(at) else { continue };
-            let standby = &self.groups[self.position(&own.plan.terms.standby)];
+            let standby = &self.groups[self.position(&own.plan.terms.standby).unwrap()];
             if own.phase != Phase::Paired || !standby.confirms(&own.plan.id(), own.pairing, 0) {
                 return Err(format!("{} does not pair again: {own:?}", self.region(at)));
             }

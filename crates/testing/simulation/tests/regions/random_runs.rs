@@ -1,14 +1,21 @@
-//! Runs the seeds, and shortens the ones that fail.
+//! Runs the seeds of both tiers, and shortens the ones that fail.
 
 use meridian_fuzz_support::{Reached, Seed, SeedFailure, Seeds};
 
+use crate::fault_model::Tier;
 use crate::world::{Kind, World};
 
 const STEPS: usize = 120;
 const DEFAULT_SEEDS: u64 = 300;
 
-/// Events without which the simulation would show little.
-const EXPECTED: &[&str] = &[
+/// Events without which the covered tier would show little.
+const EXPECTED_IF_COVERED: &[&str] = &[
+    "a disaster ends",
+    "a Region is removed",
+    "the witness is replaced",
+    "a replica is acknowledged",
+    "a hand-over is acknowledged",
+    "a policy or a group membership is taken away",
     "a key is deleted",
     "the last copy of a key is kept",
     "a key without a primary is promoted",
@@ -16,10 +23,8 @@ const EXPECTED: &[&str] = &[
     "the status asks for a promotion",
     "a lost identity change is listed",
     "a backup in the old format is restored after the upgrade",
-    "a group stops",
     "a Region is admitted",
     "an admission is interrupted",
-    "a restored Region follows a newer group",
     "a key rejoins its set",
     "a promotion is refused in a restored Region",
     "an access key is deleted outside of the home",
@@ -42,21 +47,36 @@ const EXPECTED: &[&str] = &[
     "rotation is turned off",
 ];
 
+/// The same for the other tier.
+const EXPECTED_BEYOND: &[&str] = &[
+    "a second disaster",
+    "a key is deleted",
+    "the last copy of a key is kept",
+    "a group stops",
+    "a restored Region follows a newer group",
+    "the status asks for a promotion",
+];
+
 /// Runs the steps of a seed that `is_kept` selects.
-fn run(seed: u64, is_kept: impl Fn(usize) -> bool) -> (World, Result<(), String>) {
-    let mut world = World::new(&mut Seed::new(seed).derive("world"), Kind::of(seed));
+fn run(tier: Tier, seed: u64, is_kept: impl Fn(usize) -> bool) -> (World, Result<(), String>) {
+    let mut world = World::new(&mut Seed::new(seed).derive("world"), Kind::of(tier, seed));
     let steps = (0..STEPS).filter(|step| is_kept(*step)).try_for_each(|step| {
         let mut drawn = Seed::new(seed.wrapping_mul(0x1_0000) + step as u64).derive("step");
         world.step(&mut drawn)
     });
-    let result = steps.and_then(|()| world.finish());
+    let mut result = steps.and_then(|()| world.finish_in(world.fault_model.tier()));
+    // Otherwise most checks would be switched off unnoticed.
+    if let Some(excess) = world.fault_model.excess().filter(|_| tier == Tier::Covered) {
+        result = Err(format!("the run has left the fault model with {excess}"));
+    }
     (world, result)
 }
 
-fn simulate(seed: u64) -> Result<Reached, Failure> {
-    let (world, result) = run(seed, |_| true);
-    result.map_err(|violation| Failure { seed, violation })?;
-    Ok(world.reached.into_iter().map(|event| (event, 1)).collect())
+fn simulate(tier: Tier, seed: u64) -> Result<Reached, Failure> {
+    let (world, result) = run(tier, seed, |_| true);
+    result.map_err(|violation| Failure { tier, seed, violation })?;
+    let events = world.reached.into_iter().chain(world.fault_model.excess());
+    Ok(events.map(|event| (event, 1)).collect())
 }
 
 /// Returns the words of a violation without names and numbers, which change as steps are left out.
@@ -66,6 +86,7 @@ fn gist(violation: &str) -> Vec<&str> {
 }
 
 struct Failure {
+    tier: Tier,
     seed: u64,
     violation: String,
 }
@@ -73,7 +94,7 @@ struct Failure {
 impl Failure {
     fn needed_steps(&self) -> [bool; STEPS] {
         let fails_alike = |kept: [bool; STEPS]| {
-            let (_, result) = run(self.seed, |step| kept[step]);
+            let (_, result) = run(self.tier, self.seed, |step| kept[step]);
             result.is_err_and(|violation| gist(&violation) == gist(&self.violation))
         };
         let mut kept = [true; STEPS];
@@ -98,47 +119,35 @@ impl SeedFailure for Failure {
     fn details(&self) -> String {
         let seed = self.seed;
         let kept = self.needed_steps();
-        let (world, result) = run(seed, |step| kept[step]);
+        let (world, result) = run(self.tier, seed, |step| kept[step]);
         let trace = world.trace.join("\n");
         let violation = result.unwrap_err();
         format!("{trace}\nseed {seed}: {violation}\nrepeat: cargo simulate --from {seed} --seeds 1")
     }
 }
 
-#[test]
-fn all_invariants_hold_after_every_step_of_every_seed() {
+fn run_seeds(tier: Tier, expected: &[&str]) {
     let seeds = Seeds::from_environment(DEFAULT_SEEDS);
-    let reached = seeds.run(simulate);
-    for event in EXPECTED.iter().filter(|_| seeds.count() >= DEFAULT_SEEDS) {
+    let reached = seeds.run(|seed| simulate(tier, seed));
+    for event in expected.iter().filter(|_| seeds.count() >= DEFAULT_SEEDS) {
         assert!(reached.contains_key(event), "never: {event}");
     }
 }
 
-/// These seeds reach rare states that the legacy rules leave behind. A change to the workload gives
-/// them another meaning.
 #[test]
-fn the_switch_to_records_repairs_rare_states() {
-    for (seed, state) in [
-        (135_122, "a report about an unknown member arrives after the switch"),
-        (196_276, "a replica has stopped waiting for its only version"),
-        (686_536, "no Region has the key material of a pending rotation"),
-        (1_311_888, "a restored home has missed its own announcement"),
-        (7_402_860, "a home without data writes a first record of its own"),
-        (7_694_684, "only a third Region has the record that names the home"),
-        (7_723_303, "two empty Regions each take the other for the home"),
-        (7_771_224, "an unrelated history brings back the only user"),
-        (13_057_101, "a restored key is enabled without its first import"),
-        (13_542_101, "a restored primary takes a pending rotation without key material"),
-        (14_603_893, "a replica is created after its switch, without its rotation period"),
-    ] {
-        assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
-    }
+fn every_covered_seed_keeps_all_promises() {
+    run_seeds(Tier::Covered, EXPECTED_IF_COVERED);
+}
+
+#[test]
+fn every_seed_beyond_the_fault_model_keeps_three_promises() {
+    run_seeds(Tier::Beyond, EXPECTED_BEYOND);
 }
 
 #[test]
 fn a_seed_does_the_same_each_time() {
-    for seed in 1..5 {
-        let trace = || run(seed, |_| true).0.trace;
+    for (seed, tier) in (1..5).zip([Tier::Covered, Tier::Beyond].into_iter().cycle()) {
+        let trace = || run(tier, seed, |_| true).0.trace;
         assert_eq!(trace(), trace(), "seed {seed}");
     }
 }

@@ -10,7 +10,7 @@ use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner};
 use meridian_state::{IdentityChange, Op};
 
-use crate::ledger::facts_of;
+use crate::facts::facts_of;
 use crate::users::account;
 use crate::world::{Kind, World};
 
@@ -38,7 +38,7 @@ pub(crate) fn access_key(world: &World, at: usize) -> (AccessKeyId, AccessKeySta
 
 fn delete_first_user(world: &mut World, at: usize) {
     let name = world.groups[at].identities().users(account(), None).next().unwrap().name.clone();
-    world.delete_user(at, name);
+    world.delete_user(at, &name);
     world.answer_requests();
 }
 
@@ -462,7 +462,7 @@ fn a_replaced_home_lists_a_deleted_group_that_returns() {
         world.start();
         let group = NewGroup {
             account: account(),
-            name: "admins".parse().unwrap(),
+            name: "group1000".parse().unwrap(),
             path: "/".parse().unwrap(),
             id: "AGPA00000000000000001".parse().unwrap(),
         };

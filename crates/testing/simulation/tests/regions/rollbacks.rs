@@ -2,7 +2,8 @@
 
 use meridian_state::records::identities::AccessKeyStatus;
 
-use crate::ledger::{Event, facts_of};
+use crate::facts::{Event, facts_of};
+use crate::fault_model::Intervention;
 use crate::recoveries::{EU, US, access_key, cluster, wait, work};
 use crate::world::World;
 
@@ -14,8 +15,7 @@ fn forked(regions: usize, requires_signatures: bool, users: usize) -> World {
     world.settle().unwrap();
     world.groups[US] = disks.state;
     world.ledger.replace(US, disks.notes, &world.groups);
-    world.ledger.diverge(US);
-    world.ledger.has_rollback = true;
+    world.fault_model.note(Intervention::Mistake("a rollback"));
     wait(&mut world);
     world.replace_session_keys(US);
     assert!((0..users).all(|_| world.create_user(US)));

@@ -7,11 +7,10 @@ use meridian_fuzz_support::Seed;
 use meridian_model::{
     AccountId, KeyId, KeyMaterialId, KeySpec, KeyUsageType, OriginType, RotationType,
 };
+use meridian_state::Op;
 use meridian_state::records::command::{
     CreateKey, NewMaterial, ReserveReplica, RotateKey, UpdatePrimaryRegion,
 };
-use meridian_state::records::identity_changes::NewAccessKey;
-use meridian_state::{IdentityChange, Op};
 
 use crate::world::{Feature, World, choose};
 
@@ -85,11 +84,13 @@ impl World {
 
     pub(crate) fn replicate(&mut self, at: usize, key_id: KeyId, to: usize) {
         if self.groups[to].key(key_id).is_none() {
-            self.reserve_replica(at, key_id, to);
+            let (what, op) = self.reservation(key_id, to);
+            self.propose(at, what, op);
         }
     }
 
-    pub(crate) fn reserve_replica(&mut self, at: usize, key_id: KeyId, to: usize) {
+    /// Returns a line for the trace, and the command of ReplicateKey.
+    pub(crate) fn reservation(&self, key_id: KeyId, to: usize) -> (String, Op) {
         let reserve = ReserveReplica {
             key_id,
             region: self.region(to),
@@ -98,8 +99,7 @@ impl World {
             policy: Some(self.region(to).to_string()),
             tags: BTreeMap::from([(self.region(to).to_string(), String::new())]),
         };
-        let what = format!("replicates {key_id} to {}", reserve.region);
-        self.propose(at, what, Op::ReserveReplica(reserve));
+        (format!("replicates {key_id} to {}", reserve.region), Op::ReserveReplica(reserve))
     }
 
     fn new_bytes<const N: usize>(&mut self) -> [u8; N] {
@@ -144,24 +144,5 @@ impl World {
         let is_created = self.request(at, &format!("creates {key_id}"), Op::CreateKey(create));
         self.keys.extend(is_created.then_some(key_id));
         is_created.then_some(key_id)
-    }
-
-    pub(crate) fn create_access_key(&mut self, at: usize) {
-        let id = format!("AKIA{:016}", self.new_id()).parse().unwrap();
-        let what = format!("creates {id}");
-        let new = NewAccessKey { id, account: account(), user: None, sealed: secret() };
-        self.request(at, &what, Op::Identity(Box::new(IdentityChange::CreateAccessKey(new))));
-    }
-
-    fn delete_access_key(&mut self, at: usize, seed: &mut Seed) {
-        let keys = self.groups[at].identities().access_keys_of(account(), None);
-        let Some(id) = choose(seed, keys.map(|key| key.id.clone())) else { return };
-        let change =
-            IdentityChange::DeleteAccessKey { account: account(), user: None, id: id.clone() };
-        if self.request(at, &format!("deletes {id}"), Op::Identity(Box::new(change)))
-            && !self.groups[at].identities().is_home(&self.region(at))
-        {
-            self.reached.insert("an access key is deleted outside of the home");
-        }
     }
 }

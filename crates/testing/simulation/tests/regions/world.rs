@@ -14,6 +14,7 @@ use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::acknowledgements::Requests;
 use crate::clocks::Clocks;
+use crate::fault_model::{FaultModel, Tier};
 use crate::key_ledger::{self, Change, KeyLedger};
 use crate::ledger::{Cause, Ledger, Notes};
 use crate::links::MessageId;
@@ -28,26 +29,36 @@ const REGION_COUNTS: [usize; 20] = [2, 2, 2, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3,
 /// What the operator does in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
+    /// No restores, removals or forced promotions.
+    CarefulWithPlans,
+    /// One disaster at a time.
+    Runbook,
+    RunbookWithPlans,
+    /// Any command at any time.
     Careless,
     CarelessWithPlans,
-    /// No restores and no forced promotions.
-    CarefulWithPlans,
-    /// Forced promotions, but no restores.
-    Impatient,
 }
 
 impl Kind {
-    pub(crate) const fn of(seed: u64) -> Self {
-        match seed % 4 {
-            0 => Self::Careless,
-            1 => Self::CarelessWithPlans,
-            2 => Self::CarefulWithPlans,
-            _ => Self::Impatient,
+    pub(crate) const fn of(tier: Tier, seed: u64) -> Self {
+        match (tier, seed % 4) {
+            (Tier::Covered, 1) => Self::RunbookWithPlans,
+            (Tier::Covered, 2) => Self::CarefulWithPlans,
+            (Tier::Covered, _) => Self::Runbook,
+            (Tier::Beyond, 0 | 2) => Self::Careless,
+            (Tier::Beyond, _) => Self::CarelessWithPlans,
+        }
+    }
+
+    pub(crate) const fn tier(self) -> Tier {
+        match self {
+            Self::CarefulWithPlans | Self::Runbook | Self::RunbookWithPlans => Tier::Covered,
+            Self::Careless | Self::CarelessWithPlans => Tier::Beyond,
         }
     }
 
     pub(crate) const fn has_plans(self) -> bool {
-        matches!(self, Self::CarelessWithPlans | Self::CarefulWithPlans)
+        matches!(self, Self::CarefulWithPlans | Self::RunbookWithPlans | Self::CarelessWithPlans)
     }
 }
 
@@ -85,6 +96,9 @@ pub(crate) struct Saved {
 pub(crate) struct World {
     pub(crate) kind: Kind,
     features: Vec<Feature>,
+    pub(crate) fault_model: FaultModel,
+    /// The last Region that was lost for good. It has no group and no nodes any more.
+    pub(crate) lost_region: Option<Region>,
     pub(crate) nodes: Vec<Nodes>,
     /// The links that are down, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
@@ -159,6 +173,8 @@ impl World {
         Self {
             kind,
             features: Vec::new(),
+            fault_model: FaultModel::default(),
+            lost_region: None,
             nodes: vec![Nodes::default(); regions],
             cuts: BTreeSet::new(),
             plans: Plans::new(),
@@ -217,8 +233,8 @@ impl World {
             }
             _ => match self.kind {
                 Kind::Careless | Kind::CarelessWithPlans => self.operate(at, other, seed)?,
-                Kind::Impatient if seed.below(6) == 0 => self.promote_anything(at, other, seed),
-                Kind::Impatient | Kind::CarefulWithPlans => self.work_carefully(at, other, seed),
+                Kind::Runbook | Kind::RunbookWithPlans => self.follow_runbook(at, other, seed)?,
+                Kind::CarefulWithPlans => self.work_carefully(at, other, seed),
             },
         }
         self.check_step()
@@ -227,7 +243,9 @@ impl World {
     /// Does what a leader does whenever the state differs from its configuration.
     pub(crate) fn configure(&mut self, at: usize) {
         self.commit(at, Op::RaiseFormat(self.formats[at]));
-        let regions = self.all().map(|region| self.region(region)).collect();
+        // Only `region remove` takes a Region out of the cluster.
+        let lost = self.lost_region.clone().filter(|lost| !self.groups[at].has_removed(lost));
+        let regions = self.all().map(|region| self.region(region)).chain(lost).collect();
         let home = self.region(self.configured_homes[at]);
         self.commit(at, Op::Identity(Box::new(IdentityChange::SetRegions { home, regions })));
         self.commit(at, Op::RequireSignedPromotions(self.requires_signatures));
@@ -256,7 +274,6 @@ impl World {
         let key_loss = last_key_loss(state);
         let key_change = Change::of(&command.op, state);
         let had_record = state.identity_record().is_some();
-        let had_forced_home = state.forced_home().is_some();
 
         let mut concerns_keys = false;
         let outcome = apply_observed(state, &command, &mut |_, change| {
@@ -264,9 +281,7 @@ impl World {
         });
         self.violations.extend(self.nodes[at].replicate(&command, &outcome).err());
 
-        if had_forced_home && state.forced_home().is_none() && state.identity_record().is_none() {
-            self.ledger.abandon_history(at);
-        }
+        let tier = self.fault_model.tier();
         let is_done = outcome.is_ok();
         let state = &self.groups[at];
         let has_listed = identity_loss != last_identity_loss(state);
@@ -274,7 +289,7 @@ impl World {
             self.ledger.change(at, state);
         } else if has_listed || identity_changes != state.identities().changes() {
             let source = self.source_of_rows(&command.op);
-            self.ledger.observe(at, state, Cause { had_record, source });
+            self.ledger.observe(at, state, Cause { had_record, source }, tier);
         }
         self.reached.extend(has_listed.then_some("a lost identity change is listed"));
         self.reached
@@ -286,7 +301,7 @@ impl World {
             self.key_ledger.set(key_id).enter(at, change);
         }
         if is_done && concerns_keys {
-            self.key_ledger.observe(&self.groups, at, &command, key_loss);
+            self.key_ledger.observe(&self.groups, at, &command, key_loss, tier);
         }
         is_done
     }
@@ -348,11 +363,11 @@ impl World {
     }
 
     pub(crate) fn random_region(&self, seed: &mut Seed) -> usize {
-        *seed.pick(&self.all().collect::<Vec<_>>())
+        usize::try_from(seed.below(self.groups.len() as u64)).unwrap()
     }
 }
 
-/// Most commands change nothing but link positions, outboxes and identity reports.
+/// Most commands change nothing but link positions, outboxes, plans and identities.
 const fn may_concern_keys(change: &rows::Change) -> bool {
     !matches!(
         change,
@@ -362,9 +377,18 @@ const fn may_concern_keys(change: &rows::Change) -> bool {
                 | Row::Outbox(_)
                 | Row::LinkHealth(_)
                 | Row::IdentityReport(_)
+                | Row::Identity(_)
+                | Row::IdentityRecord(_)
+                | Row::JournalEntry(_)
+                | Row::TimelinePage(_)
+                | Row::SetExchange(_)
+                | Row::OwnPlan(_)
+                | Row::Watch(_)
                 | Row::StagedIdentity(_)
                 | Row::StagedTimelinePage(_)
-        ) | rows::Change::Delete(RowId::Outbox(..))
+        ) | rows::Change::Delete(
+            RowId::Outbox(..) | RowId::Identity(_) | RowId::StagedIdentity(..)
+        )
     )
 }
 
