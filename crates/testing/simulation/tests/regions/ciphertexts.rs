@@ -8,6 +8,8 @@
 //! - No running Region has the version any more. [`crate::key_rows`] judges how it disappeared.
 //! - The version is imported, and its owner has deleted it there or let it expire. Or the rotation
 //!   to it may be undone, so that this key never asks for it.
+//! - The rotation followed a takeover while some Region ran 0.4.0, which doesn't wait for replicas
+//!   that only the replaced primary knows.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +23,8 @@ pub(crate) struct Ciphertexts {
     versions: BTreeSet<KeyMaterialId>,
     /// The imported versions that their owner has withdrawn from a Region.
     withdrawn: BTreeSet<(usize, KeyMaterialId)>,
+    /// The versions whose rotation has followed a takeover during an upgrade.
+    pub(crate) of_old_release: BTreeSet<KeyMaterialId>,
     /// The Regions that were restored since the last agreement.
     pub(crate) restored: BTreeSet<usize>,
 }
@@ -40,7 +44,7 @@ impl Ciphertexts {
 
     /// Returns the versions that the usable key in `at` can't decrypt with.
     pub(crate) fn refused_by(&self, at: usize, rows: &Rows) -> impl Iterator<Item = KeyMaterialId> {
-        self.versions.iter().copied().filter(move |id| {
+        self.versions.difference(&self.of_old_release).copied().filter(move |id| {
             rows.is_usable() && !rows.materials.contains(id) && !self.withdrawn.contains(&(at, *id))
         })
     }

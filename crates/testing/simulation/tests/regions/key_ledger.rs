@@ -134,6 +134,7 @@ pub(crate) struct Set {
     is_legacy: bool,
     /// Every Region that has had the key, and whether a user has ever deleted it there.
     was_deleted: BTreeMap<Region, bool>,
+    was_taken_over: bool,
     ciphertexts: Ciphertexts,
     pub(crate) moves: Moves,
 }
@@ -282,6 +283,7 @@ impl Set {
             return Ok(());
         }
         self.is_legacy |= !self.copies[at].has_record();
+        self.was_taken_over = true;
         self.divergence.take_over();
         self.note_close_race();
         let verdict = self.moves.check_takeover(step.before, after);
@@ -434,6 +436,12 @@ impl KeyLedger {
             };
             let moves = set.follow_moves(at, &step);
             set.note_refusal(groups, *key_id);
+            if set.was_taken_over && groups.iter().any(|it| it.format() < LAST_COPY_FORMAT) {
+                let current = after.as_ref().and_then(|rows| rows.key.current_material);
+                let rotated = current.filter(|id| before.key.current_material != Some(*id));
+                let pending = after.as_ref().and_then(|rows| rows.pending);
+                set.ciphertexts.of_old_release.extend(pending.into_iter().chain(rotated));
+            }
             let is_strict = before.has_switched && !set.is_legacy();
             let mut verdict = step.check_material(is_strict, &used);
             reliance.follow(&step);
