@@ -1,6 +1,6 @@
 //! What a Region needs from the others before it serves clients: their revocations and identities.
 
-use meridian_model::{KeyId, Region};
+use meridian_model::Region;
 
 use crate::records::messages::Message;
 use crate::records::ownership::Record;
@@ -63,16 +63,6 @@ impl RegionState {
         let is_from_old_release =
             self.has_unranked_identities() || (self.began_at().is_some() && !self.is_converted());
         self.identity_record().is_none() && !is_from_old_release
-    }
-
-    /// Returns whether other Regions may use key material of this key that hasn't been announced
-    /// here. A rotation normally waits for every replica, so that takes a restore, lost messages,
-    /// or a disagreement about the key's members.
-    #[must_use]
-    pub fn may_lack_material(&self, key_id: KeyId) -> bool {
-        let has_gap = self.other_regions().any(|region| self.link_gap(region).is_some());
-        key_id.is_multi_region()
-            && (self.awaits_admission() || has_gap || self.dispute(key_id).is_some())
     }
 }
 

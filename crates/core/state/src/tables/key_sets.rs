@@ -184,7 +184,10 @@ impl RegionState {
     #[must_use]
     pub fn may_lack_material(&self, key_id: KeyId) -> bool {
         let is_restored = matches!(self.set_doubt(), Some(Doubt::Restored | Doubt::OldBackup));
-        key_id.is_multi_region() && (is_restored || self.dispute(key_id).is_some())
+        let is_catching_up = self.awaits_admission()
+            || self.other_regions().any(|region| self.link_gap(region).is_some());
+        key_id.is_multi_region()
+            && (is_restored || is_catching_up || self.dispute(key_id).is_some())
     }
 
     /// Returns the Regions that must have a new version, or say that they have no key, before the

@@ -17,6 +17,7 @@ use meridian_model::{
 use meridian_replication::{
     IncomingStatus, KeyLag, LinkProblem, LinkStatus, OutgoingStatus, Replicator,
 };
+use meridian_state::operator::advice::Advice;
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 
 use crate::admin::failover::{key_set_progress, lost_identity, lost_key_change};
@@ -165,19 +166,11 @@ impl Admin {
             nodes_of_other_groups: self.node.group().nodes_of_other_groups(),
             missing_changes: state.missing_changes().len(),
             first_missing_change: state.missing_changes().next().map(|(_, text)| text.clone()),
-            disputes: state.disputes().cloned().collect(),
+            advice: Advice::of(state),
             set_aside: SetAside::of(state),
             late_deletions: LateDeletions::of(state),
-            removed_primary: state.removed_primary().cloned(),
-            removed_replica: state.removed_replica().cloned(),
             awaits_sets_from: state.awaits_sets_from(),
             admission_obstacle: self.admission_obstacle(state),
-            has_two_histories: state.regions_with_other_history().next().is_some(),
-            home_dispute: state.home_dispute().cloned(),
-            identities_lack_owner: state.identities_lack_owner(),
-            home_blocker: state
-                .home_blocker()
-                .filter(|_| state.identities().is_home(state.region())),
             weaker_regions: self.weaker_regions(),
             other_settings: self.nodes_with_other_settings(),
             other_region_settings: self.regions_with_other_settings(),

@@ -8,9 +8,10 @@ use meridian_audit::ANCHOR_FILE;
 use meridian_consensus::OtherGroup;
 use meridian_model::AccountId;
 use meridian_model::{NodeId, Region};
+use meridian_state::operator::advice::{
+    Advice, Disputed, NoHome, NoPrimary, TwoHomes, UnknownReplicas,
+};
 use meridian_state::records::groups::{GroupId, UnfinishedRemoval};
-use meridian_state::records::promotion::{Dispute, DisputeKind};
-use meridian_state::tables::identity_home::HomeBlocker;
 
 use crate::admin::node_list;
 use crate::admin::risks::{LateDeletions, SetAside};
@@ -26,12 +27,8 @@ pub(in crate::admin) struct Findings {
     /// The oldest of those entries. Each restore begins its entries with the period that it lacks.
     pub(in crate::admin) first_missing_change: Option<String>,
     pub(in crate::admin) set_aside: SetAside,
-    pub(in crate::admin) disputes: Vec<Dispute>,
+    pub(in crate::admin) advice: Advice,
     pub(in crate::admin) late_deletions: LateDeletions,
-    /// A Region outside the cluster that is still the primary of a key.
-    pub(in crate::admin) removed_primary: Option<Region>,
-    /// A Region outside the cluster that a primary here still waits for.
-    pub(in crate::admin) removed_replica: Option<Region>,
     /// The Regions whose key sets must arrive before the primaries here accept changes.
     pub(in crate::admin) awaits_sets_from: Vec<Region>,
     /// Why this Region, which was restored, hasn't been admitted automatically.
@@ -40,13 +37,6 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) behind: Vec<Region>,
     /// True while this Region refuses clients because of that.
     pub(in crate::admin) is_catching_up: bool,
-    /// A Region that disagrees about the identity home.
-    pub(in crate::admin) home_dispute: Option<Region>,
-    /// True if the two have copies without a common history.
-    pub(in crate::admin) has_two_histories: bool,
-    pub(in crate::admin) identities_lack_owner: bool,
-    /// Why this Region refuses changes although it is the identity home.
-    pub(in crate::admin) home_blocker: Option<HomeBlocker>,
     pub(in crate::admin) weaker_regions: BTreeMap<Region, String>,
     /// The nodes whose file has a recovery key that the Region does not know.
     pub(in crate::admin) other_recovery_key: Vec<NodeId>,
@@ -128,22 +118,27 @@ impl Findings {
     }
 
     pub(super) fn two_primaries(&self) -> Option<String> {
-        let (keys, region) = self.keys_with(DisputeKind::SecondPrimary)?;
+        let (keys, region) = names(self.advice.two_primaries.as_ref()?);
         Some(format!(
             "{keys}: {region} has a newer copy, which this Region cannot verify; run `meridian \
              region promote --region REGION --key-id KEY` with --operator in the primary Region \
-             that {region} names, or recover this Region and admit it"
+             that {region} names. If that Region shows this risk too, run the command in {region} \
+             instead. You can also recover this Region and admit it"
         ))
     }
 
     pub(super) fn no_primary(&self) -> Option<String> {
-        if let Some(region) = &self.removed_primary {
-            return Some(format!(
-                "some keys have their primary in {region}, which is not in the cluster; run \
-                 `meridian region promote --region REGION --from {region}`"
-            ));
-        }
-        let (keys, region) = self.keys_with(DisputeKind::MissingPrimary)?;
+        let (keys, region) = match self.advice.no_primary.as_ref()? {
+            NoPrimary::Missing(keys) => names(keys),
+            NoPrimary::Removed(region) => {
+                return Some(format!(
+                    "some keys have their primary in {region}, which is not in the cluster; run \
+                     `meridian region promote --region REGION --from {region}`. To keep a replica \
+                     that is pending deletion, call CancelKeyDeletion first, and delete any that \
+                     is still being created"
+                ));
+            }
+        };
         Some(format!(
             "{keys}: the primary key does not exist in {region}; run `meridian region promote \
              --region REGION --key-id KEY`, or delete the replica if it is still being created. \
@@ -152,8 +147,9 @@ impl Findings {
     }
 
     pub(super) fn two_homes(&self) -> Option<String> {
-        let region = self.home_dispute.as_ref()?;
-        if self.has_two_histories {
+        let dispute = self.advice.two_homes.as_ref()?;
+        let (TwoHomes::OtherHistory(region) | TwoHomes::OtherHome(region)) = dispute;
+        if matches!(dispute, TwoHomes::OtherHistory(_)) {
             return Some(format!(
                 "this Region and {region} have conflicting identities, so each may allow access \
                  that was revoked in the other; run `meridian region promote --region REGION \
@@ -171,30 +167,16 @@ impl Findings {
     }
 
     pub(super) fn no_home(&self) -> Option<String> {
-        let cause = match &self.home_blocker {
-            _ if self.has_two_histories => return None,
-            _ if self.identities_lack_owner => {
-                "the identity home was restored or removed".to_owned()
-            }
-            Some(HomeBlocker::Behind(region) | HomeBlocker::PossiblyReplaced(region)) => {
-                format!("{region} may have newer ones")
-            }
-            Some(HomeBlocker::AwaitsAgreement(region)) if self.home_dispute.is_none() => {
+        let cause = match self.advice.no_home.as_ref()? {
+            NoHome::Gone => "the identity home was restored or removed".to_owned(),
+            NoHome::MayBeBehind(region) => format!("{region} may have newer ones"),
+            NoHome::Unconfirmed(region) => {
                 return Some(format!(
                     "identities cannot be changed until {region} has confirmed the identity home; \
                      upgrade and start {region}. If it is lost, run `meridian region promote \
                      --region REGION --identities` here, with this Region's name"
                 ));
             }
-            // These have risks of their own.
-            Some(
-                HomeBlocker::Restored
-                | HomeBlocker::Rival(_)
-                | HomeBlocker::AwaitsAgreement(_)
-                | HomeBlocker::RolledBack
-                | HomeBlocker::OtherHistory(_),
-            )
-            | None => return None,
         };
         Some(format!(
             "identities cannot be changed, because {cause}; run `meridian region admit` after a \
@@ -388,30 +370,32 @@ impl Findings {
     }
 
     pub(super) fn unknown_replicas(&self) -> Option<String> {
-        if let Some(region) = &self.removed_replica {
-            return Some(format!(
-                "some keys have a replica in {region}, which is not in the cluster, so their \
-                 rotations and deletions are on hold; run `meridian region remove {region}` if it \
-                 is gone or stolen, and otherwise add it to [[peer_regions]]"
-            ));
-        }
-        let (keys, region) = self.keys_with(DisputeKind::UnknownReplica)?;
+        let (keys, region) = match self.advice.unknown_replicas.as_ref()? {
+            UnknownReplicas::Unserved(keys) => names(keys),
+            UnknownReplicas::Outside(region) => {
+                return Some(format!(
+                    "some keys have a replica in {region}, which is not in the cluster, so their \
+                     rotations and deletions are on hold; run `meridian region remove {region}` if \
+                     it is gone or stolen, and otherwise add it to [[peer_regions]]"
+                ));
+            }
+        };
         Some(format!(
-            "{keys}: this replica isn't receiving new key material from {region}; if this \
-             persists, call ReplicateKey for this Region again"
+            "{keys}: this replica isn't receiving new key material from {region}. If this persists \
+             while all links are up, call ReplicateKey on the primary key again, for this Region. \
+             The primary key must be enabled for that, so first cancel its deletion, import its \
+             key material or call EnableKey if necessary"
         ))
     }
+}
 
-    /// Returns the first key with the number of the others, and its other Region.
-    fn keys_with(&self, kind: DisputeKind) -> Option<(String, &Region)> {
-        let mut disputes = self.disputes.iter().filter(|dispute| dispute.kind == kind);
-        let Dispute { key_id, region, .. } = disputes.next()?;
-        let keys = match disputes.count() {
-            0 => key_id.to_string(),
-            more => format!("{key_id} and {more} more keys"),
-        };
-        Some((keys, region))
-    }
+/// Returns the first key with the number of the others, and its other Region.
+fn names(Disputed { key_id, region, more }: &Disputed) -> (String, &Region) {
+    let keys = match more {
+        0 => key_id.to_string(),
+        more => format!("{key_id} and {more} more keys"),
+    };
+    (keys, region)
 }
 
 /// Returns a text such as `a (one), b (two)`; `None` if there are no items.
