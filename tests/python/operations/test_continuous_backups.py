@@ -234,6 +234,7 @@ def test_a_damaged_end_is_named_and_fails_the_drill(tmp_path: pathlib.Path) -> N
         meridian("backup", "drill", us.config(), us.recovery_key, fails="can't be restored")
         assert f"{log.name} in node 1 of {EU}: it is damaged or cut off" in restore(us)
         us.start(1)
+        us.command("region", "admit", "--yes")
         us.assert_decrypts(kept)
         assert log.name in us.command("status")
 
@@ -283,6 +284,8 @@ def restore_overlooked_backup(own: OwnDeployment, *messages: dict) -> None:
     own.lose(1)
     restore(own, f"--until={until}")
     own.start(1)
+    if own.needs_admission():
+        own.command("region", "admit", "--yes")
     wait_until(lambda: any(place["problem"] is None for place in backup_status(own)["destinations"]), "a new base")
     assert "never restored" not in lost_changes(own)
     for message in messages:
@@ -300,7 +303,7 @@ def test_a_newer_backup_is_reported_when_its_destination_returns(tmp_path: pathl
         eu.kill(1)
         west.start(1)
         assert f"node 1 of {EU} couldn't be asked" in restore(us)
-        us.start(1)
+        us.serve_unadmitted(1)
         since = us.message()
         us.command("region", "acknowledge", "--yes")
         eu.start(1)

@@ -67,6 +67,7 @@ def test_empty_nodes_wait_for_a_plain_restore(tmp_path):
         assert "moved to" not in output
         us.start(2)
         us.await_voters(1, 2, 3)
+        us.command("region", "admit", "--yes")
         for node in us.nodes:
             us.assert_decrypts(message, node)
 

@@ -110,7 +110,7 @@ def test_a_restore_revokes_the_session_keys_of_a_region_that_it_leaves_out(tmp_p
         unlist_peer(us, EU)
         us.restore(backup, f"--leave-out={US}", fails="this node's own Region")
         assert f"`meridian region remove {EU}`" in us.restore(backup, f"--leave-out={EU}")
-        us.start(1)
+        us.serve_unadmitted(1)
         assert not us.accepts(first_session)
         us.command("region", "admit", "--yes")
         assert_finished([west], session)
@@ -192,7 +192,7 @@ def test_a_backup_from_the_middle_of_a_removal_revives_no_session(tmp_path):
         remove_peer(us, EU)
         west.lose(1)
         west.restore(backup)
-        west.start(1)
+        west.serve_unadmitted(1)
         assert not west.accepts(session)
 
 
