@@ -126,7 +126,7 @@ def test_a_promotion_fetches_the_newest_copy_and_the_rest_is_listed(tmp_path):
             "region", "promote", f"--region={EU}", f"--from={US}", "--dry-run"
         )
         assert f"{WEST}. {US} could not" in promote(eu, "--dry-run")
-        assert f"changes in {US} are discarded" in promote(eu)
+        assert f"changes in {US} will be set aside" in promote(eu)
         create_user(eu, "bob")
 
         us.start(1)

@@ -267,8 +267,7 @@ fn summary(outcome: &PromotionOutcome, region: &Region, dry_run: bool) -> String
     if !outcome.may_have_newer_identities.is_empty() {
         let _ = writeln!(
             text,
-            "Any newer identity changes in {} are discarded; see `meridian region lost-changes` \
-             there.",
+            "Any newer identity changes in {} will be set aside; see `meridian region set-aside`.",
             status::names(&outcome.may_have_newer_identities)
         );
     }

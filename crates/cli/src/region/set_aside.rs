@@ -53,7 +53,7 @@ impl Arguments {
         }
 
         console.note(
-            &(chosen("Put back", &put_back, &listed) + &chosen("Dismiss", &dismiss, &listed)),
+            &(chosen("To put back", &put_back, &listed) + &chosen("To dismiss", &dismiss, &listed)),
         );
         let (back, dropped) = (counted(put_back.len(), "change"), counted(dismiss.len(), "change"));
         let question = format!("Put back {back} and dismiss {dropped}? Either can grant access.");

@@ -29,7 +29,8 @@ refusals! {
         "This node is sealed: it has no root key. An operator has to unseal it.";
     no_leader() KmsInternal "The Region has no leader at the moment. Try the request again.";
     nothing_changed_without_leader() KmsInternal
-        "The Region has no leader at the moment; nothing was changed. Try the request again.";
+        "The Region has no leader at the moment; nothing was changed by this attempt. Try the \
+         request again.";
     outcome_unknown() KmsInternal
         "The outcome of the request is not known. Check the state of the resource, or try again.";
     unconfirmed_change(standby) KmsInternal
@@ -40,8 +41,8 @@ refusals! {
          deleted here may still work in other Regions. Send the request to another Region too, or \
          try again.";
     replaced_by_standby(standby) KmsInternal
-        "The standby Region {standby} may have taken over from this one; nothing was changed. Send \
-         the request there, or try again.";
+        "The standby Region {standby} may have taken over from this one; nothing was changed by this \
+         attempt, but an earlier one may have taken effect. Send the request there, or try again.";
     cut_off_from_standby(standby) KmsInternal
         "This Region cannot get a confirmation from its standby Region {standby}; nothing was \
          changed. Send the request there, or try again.";
