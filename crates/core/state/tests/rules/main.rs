@@ -8,6 +8,7 @@ mod failover;
 mod forged_copies;
 mod golden;
 mod golden_accounts;
+mod golden_catching_up;
 mod golden_failover;
 mod golden_files;
 mod golden_format_5;
