@@ -6,6 +6,7 @@
 //! standby exempts nothing.
 
 use meridian_model::{Region, ServiceError};
+use meridian_state::records::ownership::CONVERTED_FORMAT;
 use meridian_state::records::plans::{OwnPlan, OwnerChange, Phase, Terms};
 use meridian_state::records::signed_promotions::Role;
 use tokio::time::Instant;
@@ -50,7 +51,8 @@ impl Failover {
     pub async fn exempt_promoted(&self, mut roles: Vec<Role>) -> Result<(), ServiceError> {
         let state = self.group.state();
         let may_exempt = state.own_plan().is_some_and(|own| !own.plan.terms.requires_standby);
-        if !may_exempt || !state.has_set_records() {
+        // During an upgrade, the nodes on 0.4.0 couldn't read the command.
+        if !may_exempt || state.format() < CONVERTED_FORMAT {
             return Ok(());
         }
         let is_restored = state.may_have_lost_home();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::command::{Op, UpdatePrimaryRegion};
 use crate::records::messages::Message;
-use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::ownership::{CONVERTED_FORMAT, OWNERSHIP_FORMAT};
 use crate::records::signed_promotions::{OperatorSignature, Role};
 
 /// The version of the encodings that introduced plans.
@@ -428,7 +428,8 @@ impl PlanChange {
     pub(crate) const fn format(&self) -> u8 {
         use OwnerChange::{Abandon, Exempt, Interrupt, Resume};
         match self {
-            Self::Owner(Interrupt(..) | Resume(_) | Abandon | Exempt(_))
+            Self::Owner(Exempt(_)) => CONVERTED_FORMAT,
+            Self::Owner(Interrupt(..) | Resume(_) | Abandon)
             | Self::Witness(WitnessChange::NoteAcknowledged(..)) => OWNERSHIP_FORMAT,
             Self::Owner(_) | Self::Standby(_) | Self::Witness(_) | Self::Forget(_) => PLAN_FORMAT,
         }
