@@ -395,7 +395,7 @@ fn not_admitted(situation: &Situation<'_>) -> Option<String> {
         let cause = cause.replace(char::is_control, " ");
         format!(". That hasn't happened automatically, because {cause}")
     });
-    let (effect, alternative) = if situation.found.is_catching_up {
+    let (effect, alternative) = if situation.found.is_catching_up && situation.found.is_held {
         (
             "requests are refused",
             ". If a Region is down and you can't wait, run `meridian region resume`, which accepts \

@@ -161,6 +161,7 @@ impl Admin {
         Findings {
             behind: behind.collect(),
             is_catching_up: self.node.is_catching_up(),
+            is_held: state.other_regions().any(|peer| state.is_held_for(peer)),
             successor: self.node.group().successor(),
             is_restored: state.last_restore().is_some(),
             nodes_of_other_groups: self.node.group().nodes_of_other_groups(),

@@ -124,12 +124,17 @@ impl Scheduler {
     async fn await_arrivals(&self) {
         let started = Instant::now();
         let mut patience = Patience::new(started);
+        let mut was_held = false;
         loop {
             let behind = self.node.start().behind();
             let state = self.node.state();
             let is_held = behind.iter().any(|region| state.is_held_for(region));
             let applied = behind.iter().map(|region| state.cursor(region).last_applied).collect();
-            if behind.is_empty() || patience.is_over(Instant::now(), applied, is_held) {
+            // Only an operator's word ends the hold while an admission is still missing.
+            let is_resumed = was_held && !is_held && behind.iter().any(|it| state.awaits(it));
+            was_held = is_held;
+            if behind.is_empty() || is_resumed || patience.is_over(Instant::now(), applied, is_held)
+            {
                 return;
             }
             sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;

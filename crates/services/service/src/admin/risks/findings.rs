@@ -37,6 +37,8 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) behind: Vec<Region>,
     /// True while this Region refuses clients because of that.
     pub(in crate::admin) is_catching_up: bool,
+    /// True if only an admission or an operator's word can end that.
+    pub(in crate::admin) is_held: bool,
     pub(in crate::admin) weaker_regions: BTreeMap<Region, String>,
     /// The nodes whose file has a recovery key that the Region does not know.
     pub(in crate::admin) other_recovery_key: Vec<NodeId>,
