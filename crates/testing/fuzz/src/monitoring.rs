@@ -42,7 +42,6 @@ fn account() -> AccountId {
 fn run(call: &MonitoringCall) -> Result<Value, ServiceError> {
     let scope = Scope {
         console: None,
-        session_key: None,
         is_secure: false,
         is_suspended: false,
         rules: &RuleCache::default(),

@@ -121,7 +121,7 @@ async fn a_region_is_not_complete_until_the_last_page_has_arrived() {
     west.log.until("the gap", |state| state.cursor(&region(EAST)).last_applied >= last_sent).await;
     let mut status = west.replicator().watch_incoming(&region(EAST)).expect("linked");
     let greeting = west.replicator().greet(&region(EAST), |_| true).await.expect("linked");
-    assert!(greeting.has_more_pages);
+    assert_eq!(greeting.backlog.expect("linked").last_about_access, None, "pages will follow");
     assert_eq!(complete_as_of(), before);
 
     east.log.held.send_replace(false);
