@@ -1,6 +1,7 @@
 """Identity changes that a promotion discards keep restricting until an operator decides."""
 
 import json
+import re
 
 from forked_identities import cut_off, set_aside
 from own_deployment import eventually
@@ -159,3 +160,27 @@ def test_a_user_does_not_get_access_back_by_editing_itself(tmp_path):
         assert not is_allowed(lambda: ann.tag_user(UserName="ann", Tags=tags))
         assert is_allowed(lambda: ann.tag_user(UserName="admin", Tags=tags))
         assert not is_allowed(eu.client("kms", key).list_keys)
+
+
+def test_changes_in_two_accounts_refuse_a_request_together(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        iam, account = us.client("iam"), "777788889999"
+        created = us.command("account", "create", account)
+        guest_iam = us.client("iam", re.findall(r"_key(?:_id)? = (\S+)", created))
+        key = new_administrator(guest_iam, "ann")
+        guest_iam.tag_user(UserName="ann", Tags=[{"Key": "oncall", "Value": "yes"}])
+        trust = policy("Allow", "sts:AssumeRole", Principal={"AWS": account})
+        role = iam.create_role(RoleName="shared", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+
+        def may_assume(region):
+            sts = region.client("sts", key)
+            return is_allowed(lambda: sts.assume_role(RoleArn=role, RoleSessionName="test"))
+
+        assert may_assume(us)
+        with cut_off(us, eu):
+            on_call = {"StringEquals": {"aws:PrincipalTag/oncall": "yes"}}
+            trust = policy("Allow", "sts:AssumeRole", Principal={"AWS": account}, Condition=on_call)
+            iam.update_assume_role_policy(RoleName="shared", PolicyDocument=trust)
+            guest_iam.untag_user(UserName="ann", TagKeys=["oncall"])
+
+        assert [may_assume(us), may_assume(eu)] == [False, False]

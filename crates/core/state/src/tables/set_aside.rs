@@ -18,8 +18,9 @@ use crate::tables::storage::{RegionTables, Rows, Table};
 /// Decisions in one message, which then takes 16 KiB.
 pub(crate) const DECISIONS_PER_MESSAGE: usize = 2_000;
 
-/// For each affected account, one table of identities per origin.
-type Overlays = BTreeMap<AccountId, OnceLock<Vec<IdentityTable>>>;
+/// One table of identities per origin. It has the rows of all accounts, because a request across
+/// accounts may be refused only by the changes in both together.
+type Overlays = BTreeMap<Origin, OnceLock<IdentityTable>>;
 
 /// The rows about which nobody has decided yet.
 #[derive(Clone, Debug, Default)]
@@ -95,16 +96,21 @@ impl SetAsideTable {
         self.rows.keys().map(|id| u64::from_be_bytes(id.0)).fold(0, u64::wrapping_add)
     }
 
-    fn overlays(&self, account: AccountId, current: &IdentityTable) -> &[IdentityTable] {
-        let Some(origins) = self.by_account.get(&account) else { return &[] };
-        let unbuilt = || self.by_account.keys().map(|it| (*it, OnceLock::new())).collect();
-        let build = || origins.values().map(|ids| self.laid_over(current, ids)).collect();
-        self.overlays.get_or_init(unbuilt)[&account].get_or_init(build)
+    /// Returns one table for each origin that has rows of this account.
+    fn overlays(&self, account: AccountId, current: &IdentityTable) -> Vec<&IdentityTable> {
+        let Some(origins) = self.by_account.get(&account) else { return Vec::new() };
+        let overlays = self.overlays.get_or_init(|| {
+            let all = self.by_account.values().flat_map(OrdMap::keys);
+            all.map(|origin| (origin.clone(), OnceLock::new())).collect()
+        });
+        let built = |origin| overlays[origin].get_or_init(|| self.laid_over(current, origin));
+        origins.keys().map(built).collect()
     }
 
     /// Of two versions of a row, the one from the later copy ends up on top.
-    fn laid_over(&self, current: &IdentityTable, ids: &OrdSet<SetAsideId>) -> IdentityTable {
-        let mut rows: Vec<_> = ids.iter().filter_map(|id| self.rows.get(id)).collect();
+    fn laid_over(&self, current: &IdentityTable, origin: &Origin) -> IdentityTable {
+        let ids = self.by_account.values().filter_map(|origins| origins.get(origin)).flatten();
+        let mut rows: Vec<_> = ids.filter_map(|id| self.rows.get(id)).collect();
         rows.sort_by_key(|row| row.listing.position);
         let mut table = current.clone();
         for row in rows {
@@ -161,8 +167,8 @@ impl RegionState {
         self.tables.set_aside.by_account.keys().copied()
     }
 
-    /// Returns this state with the account's set-aside rows laid over it, once for each discarded
-    /// history. Each of them has to allow a request too. Usually there are none.
+    /// Returns this state with set-aside rows laid over it, once for each discarded history that
+    /// affects the account. Each of them has to allow a request too. Usually there are none.
     #[must_use]
     pub fn with_set_aside_rows(&self, account: AccountId) -> Vec<Self> {
         let overlays = self.tables.set_aside.overlays(account, self.identities());
@@ -172,7 +178,7 @@ impl RegionState {
             state.tables.set_aside = SetAsideTable::default();
             state
         };
-        overlays.iter().map(with_overlay).collect()
+        overlays.into_iter().map(with_overlay).collect()
     }
 
     /// Returns the current version of a set-aside row.
