@@ -151,14 +151,14 @@ def test_a_user_does_not_get_access_back_by_editing_itself(tmp_path):
     with linked(tmp_path) as (us, eu):
         iam = us.client("iam")
         key = new_administrator(iam, "ann")
-        tagging = policy("Allow", "iam:TagUser")
-        iam.put_user_policy(UserName="ann", PolicyName="tags", PolicyDocument=tagging)
+        edits = policy("Allow", ["iam:TagUser", "iam:DeleteUserPolicy"])
+        iam.put_user_policy(UserName="ann", PolicyName="edits", PolicyDocument=edits)
         with cut_off(us, eu):
             iam.detach_user_policy(UserName="ann", PolicyArn=ADMINISTRATOR)
 
         ann, tags = eu.client("iam", key), [{"Key": "team", "Value": "keys"}]
-        assert not is_allowed(lambda: ann.tag_user(UserName="ann", Tags=tags))
-        assert is_allowed(lambda: ann.tag_user(UserName="admin", Tags=tags))
+        assert is_allowed(lambda: ann.tag_user(UserName="ann", Tags=tags))
+        assert not is_allowed(lambda: ann.delete_user_policy(UserName="ann", PolicyName="edits"))
         assert not is_allowed(eu.client("kms", key).list_keys)
 
 

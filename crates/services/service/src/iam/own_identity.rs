@@ -1,7 +1,8 @@
 //! Keeps callers from lifting their own restrictions.
 //!
-//! Editing an identity dismisses its set-aside version. A user whose access was removed may still
-//! be allowed a harmless edit, such as a tag on itself, and must not get the access back that way.
+//! Editing an identity's permissions dismisses its set-aside version. A user whose access was
+//! removed may still be allowed a harmless edit, such as deleting one of its own policies, and must
+//! not get the access back that way.
 
 use meridian_identity::Caller;
 use meridian_model::{ErrorCode, ServiceError, Timestamp};
@@ -26,8 +27,8 @@ pub(super) fn require_no_decision(
         return Ok(());
     }
     let message = format!(
-        "A change to {} was set aside in a failover, so it can't edit itself until an operator has \
-         run `meridian region set-aside`.",
+        "A change to {} was set aside in a failover, so it can't edit its own permissions until an \
+         operator has run `meridian region set-aside`.",
         caller.entity_arn()
     );
     Err(ServiceError::new(ErrorCode::AccessDenied, message))

@@ -21,14 +21,25 @@ use crate::tables::identities::{IdentityTable, Kind};
 use crate::tables::region_state::RegionState;
 use crate::tables::storage::Table;
 
-/// Notes the decisions in a change that has written `changed`. Whoever edits a listed row has
-/// decided about all its versions.
+/// Notes the decisions in a change that has written `changed`. Whoever edits the permissions in a
+/// listed row has decided about all its versions.
 pub(in crate::rules::identities) fn note(
     draft: &mut Draft<'_>,
     change: &IdentityChange,
     changed: &BTreeSet<IdentityRowId>,
     rank: &Rank,
 ) {
+    // Scripts and users with few permissions make these edits, without a thought about access.
+    let is_incidental = matches!(
+        change,
+        IdentityChange::Tag { .. }
+            | IdentityChange::Untag { .. }
+            | IdentityChange::UpdateRole { .. }
+            | IdentityChange::UpdateEntity { .. }
+    );
+    if is_incidental {
+        return;
+    }
     let table = draft.state.set_aside_table();
     let mut ids: Vec<SetAsideId> = changed.iter().flat_map(|row| table.versions_of(row)).collect();
     if let IdentityChange::DecideSetAside(choice) = change {
