@@ -198,6 +198,13 @@ async fn identities_overtake_a_long_backlog_for_a_region_that_is_catching_up() {
     west.until_enabled(key_id).await;
     create_alice(&cluster);
     west.log.until("alice and her access key", knows_key).await;
+    // Until the Regions have met, reports about the identities could follow the backlog.
+    for at in [WEST, EUROPE] {
+        east.log.until("a meeting", |state| state.peer_group(&region(at)).is_some()).await;
+    }
+    for (from, to) in [(EAST, WEST), (WEST, EAST), (EAST, WEST)] {
+        cluster.region(from).until_delivered(to).await;
+    }
 
     // Greetings still arrive, but nothing comes back.
     cluster.gate.cut.lock().push((region(EAST), region(WEST)));

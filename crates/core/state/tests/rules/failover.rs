@@ -172,7 +172,7 @@ fn a_fenced_primary_lists_no_setting_that_the_new_one_has_taken_over() {
 }
 
 #[test]
-fn a_version_that_only_a_fenced_region_has_used_decrypts_everywhere() {
+fn a_promoted_primary_uses_no_version_that_an_unknown_replica_lacks() {
     let mut world = World::with_set(&[US, SOUTH]);
     world.hold(EU, US);
     world.hold(US, SOUTH);
@@ -183,28 +183,13 @@ fn a_version_that_only_a_fenced_region_has_used_decrypts_everywhere() {
     world.replace_home(SOUTH);
     world.run(SOUTH, Op::RemoveRegion { region: region(US) }).expect("removed");
     world.on_demand(SOUTH).expect("rotated");
-    let used = world.current(SOUTH);
-    assert_eq!(used, 2);
-    // An operator also promotes EU, which has a higher name and knows SOUTH.
-    world.promote(EU).expect("promoted");
+    assert_eq!(world.current(SOUTH), 1, "any Region may have a replica");
     world.settle();
-    assert_eq!((world.current(EU), world.current(SOUTH)), (1, 1));
-    for name in [EU, SOUTH] {
-        let mut held = world.state(name).materials_of(world.key_id);
-        assert!(
-            held.any(|row| row.material_id.as_bytes()[0] == used),
-            "{name} cannot decrypt what SOUTH encrypted"
-        );
-    }
-    assert!(
-        matches!(world.lost(SOUTH)[..], [LostChangeKind::Rotation(_)]),
-        "{:?}",
-        world.lost(SOUTH)
-    );
+    assert_eq!((world.current(EU), world.current(SOUTH)), (2, 2));
 }
 
 #[test]
-fn a_replica_that_only_a_deleted_primary_knew_joins_when_it_is_asked_for_again() {
+fn a_former_primary_is_deleted_only_after_it_has_introduced_its_replica() {
     let mut world = World::with_set(&[US, EU]);
     world.set_regions();
     world.cut(US);
@@ -218,12 +203,11 @@ fn a_replica_that_only_a_deleted_primary_knew_joins_when_it_is_asked_for_again()
     world.pass_days(8);
     world.heal();
     world.settle();
-    assert!(world.find(US).is_none() && world.find(SOUTH).is_some());
-    world.compare_all();
     let set = world.key(EU).multi_region.as_ref().expect("a set");
-    assert!(!set.replicas.contains_key(&region(SOUTH)), "no member of the set has reported it");
-    world.replicate(EU, SOUTH).expect("a user requests it again");
+    assert!(set.replicas.contains_key(&region(SOUTH)), "US has stayed to introduce it");
+    world.do_due();
     world.settle();
+    assert!(world.find(US).is_none() && world.find(SOUTH).is_some());
     world.assert_converged();
     assert_eq!(world.primaries(), [EU]);
 }
@@ -250,7 +234,7 @@ fn a_replica_that_a_lost_primary_makes_again_joins_before_it_belongs_to_the_new_
     world.settle();
     assert_eq!(world.current(EU), 1, "it waits for SOUTH");
     world.deliver_from(SOUTH, EU); // the former replica was deleted
-    assert_eq!(world.current(EU), 2);
+    assert_eq!(world.current(EU), 1, "US may have made another one");
     assert_eq!(
         world.state(SOUTH).materials_of(key_id).count(),
         2,
