@@ -99,7 +99,8 @@ impl Scheduler {
             let missed = start.behind();
             if !missed.is_empty() {
                 let regions = missed.iter().map(Region::as_str).collect::<Vec<_>>().join(", ");
-                tracing::warn!(regions, "serving requests before catching up with other Regions");
+                // A slow start ends here too. If the cause lasts, the link warns about it.
+                tracing::info!(regions, "serving requests before catching up with other Regions");
             }
             // One of the remaining messages may say that another Region was promoted meanwhile.
             let last_messages = last_messages.lock().clone();
