@@ -5,7 +5,7 @@ use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, KeyState, Region};
 use meridian_state::records::plans::{Move, OwnPlan, OwnerChange, PlanChange};
 use meridian_state::tables::plans::{Acknowledgement, Ticket};
-use meridian_state::{Op, ReplicaStatus};
+use meridian_state::{IdentityChange, Op, ReplicaStatus};
 
 use crate::fault_model::Tier;
 use crate::key_ledger::Change;
@@ -59,7 +59,8 @@ impl World {
     pub(crate) fn commit_shared(&mut self, at: usize, op: Op) -> bool {
         let state = &self.groups[at];
         let Some(role) = state.shared_role(&op) else { return self.commit(at, op) };
-        let ticket = state.ticket(role);
+        let is_revocation = matches!(&op, Op::Identity(it) if matches!(**it, IdentityChange::DeleteAccessKey { .. }));
+        let ticket = if is_revocation { state.revocation_ticket() } else { state.ticket(role) };
         let release = |moved: Move| {
             let offers = state.plan_to_release(role, moved.recipient())?.offers;
             Some(Effect::Move(Box::new(OwnerChange::MoveReleased { offers, moved }.into())))

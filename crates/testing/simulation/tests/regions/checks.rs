@@ -20,6 +20,7 @@ impl World {
             return Ok(());
         }
         self.key_ledger.decrypt_everywhere(&self.groups)?;
+        self.ledger.check_access(&self.groups)?;
         self.check_single_primaries()?;
         self.check_single_writer()
     }
@@ -57,6 +58,7 @@ impl World {
         match tier {
             Tier::Covered => {
                 self.check_agreement()?;
+                self.check_set_aside_rows()?;
                 self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))
             }
             Tier::Beyond => {

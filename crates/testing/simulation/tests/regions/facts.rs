@@ -7,8 +7,12 @@
 use std::collections::BTreeSet;
 
 use meridian_model::UniqueId;
-use meridian_state::RegionState;
-use meridian_state::records::identities::{AccessKeyStatus, Policies, Tags};
+use meridian_state::records::identities::{
+    AccessKeyRecord, AccessKeyStatus, Policies, Tags, UserRecord,
+};
+use meridian_state::records::rows::IdentityRowId;
+use meridian_state::records::set_aside::SetAsideRow;
+use meridian_state::{IdentityRow, RegionState};
 
 use crate::users::account;
 
@@ -64,6 +68,13 @@ pub(crate) struct Fact {
     pub(crate) event: Event,
 }
 
+impl Fact {
+    /// Returns whether somebody may have lost access. Every policy in the workload denies.
+    pub(crate) const fn takes_access_away(self) -> bool {
+        !matches!(self.event, Event::Created | Event::Tagged(_))
+    }
+}
+
 /// Returns the last number in a name, an ARN or a policy document.
 pub(crate) fn number_in(text: &str) -> u32 {
     let digits = text.trim_end_matches(|it: char| !it.is_ascii_digit());
@@ -76,9 +87,7 @@ pub(crate) fn facts_of(state: &RegionState) -> BTreeSet<Fact> {
     let mut facts = Vec::new();
     add_access_keys(&mut facts, state, None);
     for user in identities.users(account(), None) {
-        let groups = user.groups.iter().map(|id| number_in(id.as_str()));
-        let parts = parts_of(&user.policies).chain(groups);
-        add_row(&mut facts, Row::User(number_in(user.name.as_str())), parts, &user.tags);
+        add_user(&mut facts, user);
         add_access_keys(&mut facts, state, Some(&user.id));
     }
     for group in identities.groups(account(), None) {
@@ -98,6 +107,48 @@ pub(crate) fn facts_of(state: &RegionState) -> BTreeSet<Fact> {
         facts.push(Row::SessionKey(number).with(Event::Created));
     }
     facts.into_iter().collect()
+}
+
+/// Returns the row under which the ledger knows a stored one. A version is a part of its policy.
+pub(crate) fn row_of(id: &IdentityRowId) -> Option<Row> {
+    match id {
+        IdentityRowId::User(id) => Some(Row::User(number_in(id.as_str()))),
+        IdentityRowId::Group(id) => Some(Row::Group(number_in(id.as_str()))),
+        IdentityRowId::Role(id) => Some(Row::Role(number_in(id.as_str()))),
+        IdentityRowId::Policy(id) | IdentityRowId::PolicyVersion(id, _) => {
+            Some(Row::Policy(number_in(id.as_str())))
+        }
+        IdentityRowId::AccessKey(id) => Some(Row::AccessKey(number_in(id.as_str()))),
+        _ => None,
+    }
+}
+
+pub(crate) fn facts_of_set_aside(listed: &SetAsideRow) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    let Some(row) = row_of(&listed.listing.row) else { return facts };
+    match &listed.version {
+        Some(IdentityRow::User(user)) => add_user(&mut facts, user),
+        Some(IdentityRow::Group(group)) => {
+            add_row(&mut facts, row, parts_of(&group.policies), &Tags::new());
+        }
+        Some(IdentityRow::Role(role)) => {
+            add_row(&mut facts, row, parts_of(&role.policies), &role.tags);
+        }
+        Some(IdentityRow::PolicyVersion(version)) => {
+            facts.push(row.with(Event::PartAdded(number_in(version.document.text()))));
+        }
+        Some(IdentityRow::AccessKey(key)) => add_access_key(&mut facts, key),
+        Some(_) => facts.push(row.with(Event::Created)),
+        None if matches!(listed.listing.row, IdentityRowId::PolicyVersion(..)) => {}
+        None => facts.push(row.with(Event::Deleted)),
+    }
+    facts
+}
+
+fn add_user(facts: &mut Vec<Fact>, user: &UserRecord) {
+    let groups = user.groups.iter().map(|id| number_in(id.as_str()));
+    let parts = parts_of(&user.policies).chain(groups);
+    add_row(facts, Row::User(number_in(user.name.as_str())), parts, &user.tags);
 }
 
 fn parts_of(policies: &Policies) -> impl Iterator<Item = u32> {
@@ -121,10 +172,14 @@ fn add_row(facts: &mut Vec<Fact>, row: Row, parts: impl Iterator<Item = u32>, ta
 
 fn add_access_keys(facts: &mut Vec<Fact>, state: &RegionState, user: Option<&UniqueId>) {
     for key in state.identities().access_keys_of(account(), user) {
-        let row = Row::AccessKey(number_in(key.id.as_str()));
-        facts.push(row.with(Event::Created));
-        if key.status == AccessKeyStatus::Inactive {
-            facts.push(row.with(Event::Deactivated));
-        }
+        add_access_key(facts, key);
+    }
+}
+
+fn add_access_key(facts: &mut Vec<Fact>, key: &AccessKeyRecord) {
+    let row = Row::AccessKey(number_in(key.id.as_str()));
+    facts.push(row.with(Event::Created));
+    if key.status == AccessKeyStatus::Inactive {
+        facts.push(row.with(Event::Deactivated));
     }
 }

@@ -43,8 +43,20 @@ impl World {
                 self.reached.insert("a Region goes down");
                 self.nodes[at].is_down = true;
             }
-            12..32 => self.resume(at),
+            12..22 => self.resume(at),
+            22..32 => self.resume_and_greet(at),
             _ => {}
+        }
+    }
+
+    /// A Region that starts makes the others drop their backlogs, so that revocations come first.
+    fn resume_and_greet(&mut self, at: usize) {
+        let was_down = self.nodes[at].is_down;
+        self.resume(at);
+        for peer in self.all().filter(|_| was_down) {
+            if self.connect(at, peer) && self.trim(peer, at) {
+                self.reached.insert("a starting Region causes a trim");
+            }
         }
     }
 

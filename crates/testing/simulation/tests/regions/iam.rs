@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_crypto::SessionKeyId;
+use meridian_crypto::{SealedSecret, SessionKeyId};
 use meridian_fuzz_support::Seed;
 use meridian_model::{AccessKeyId, EntityKind, EntityName, Partition, UniqueId};
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
@@ -28,6 +28,11 @@ pub(crate) fn new_user(number: u16) -> NewUser {
         tags: BTreeMap::new(),
         boundary: None,
     }
+}
+
+/// The state machine never opens a secret, so its bytes only have to be recognizable.
+pub(crate) fn secret_of(id: &AccessKeyId) -> SealedSecret {
+    SealedSecret { ciphertext: id.as_str().as_bytes().to_vec(), ..secret() }
 }
 
 fn name(prefix: &str, number: u16) -> EntityName {
@@ -246,7 +251,7 @@ impl World {
         }
         let id: AccessKeyId = format!("AKIA{number:016}").parse().unwrap();
         let what = format!("creates {id} for {}", user.as_ref().map_or("root", |id| id.as_str()));
-        let new = NewAccessKey { id, account: account(), user, sealed: secret() };
+        let new = NewAccessKey { sealed: secret_of(&id), id, account: account(), user };
         self.change_identities(at, &what, IdentityChange::CreateAccessKey(new));
     }
 

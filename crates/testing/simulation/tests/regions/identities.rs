@@ -29,6 +29,7 @@ impl World {
                 self.configure_home(other, home);
             }
             20..26 => self.upgrade(other),
+            26..32 => self.decide_set_aside(at, seed),
             _ => {}
         }
         if !self.kind.has_plans() || seed.below(2) == 0 {
@@ -113,7 +114,11 @@ impl World {
             at,
         );
         let what = format!("promotes identities after asking {reachable:?}");
-        self.request(at, &what, Op::MoveIdentityHome { to: self.region(at) })
+        let is_done = self.request(at, &what, Op::MoveIdentityHome { to: self.region(at) });
+        if is_done {
+            self.exempt_promoted(at, vec![Role::IdentityHome], reachable);
+        }
+        is_done
     }
 
     /// Returns whether any status shows `two_homes` or `no_home`.
@@ -162,7 +167,7 @@ impl World {
             return Ok(false);
         }
         self.check_agreement()?;
-        self.ledger.agree();
+        self.ledger.agree(&self.groups)?;
         Ok(true)
     }
 

@@ -105,7 +105,14 @@ impl World {
                 return Vec::new();
             }
         }
-        keys.iter().copied().filter(|key_id| self.promote_key(at, *key_id)).collect()
+        self.promote_and_exempt(at, keys, reachable)
+    }
+
+    fn promote_and_exempt(&mut self, at: usize, keys: &[KeyId], reachable: &[usize]) -> Vec<KeyId> {
+        let promoted: Vec<KeyId> =
+            keys.iter().copied().filter(|key_id| self.promote_key(at, *key_id)).collect();
+        self.exempt_promoted(at, promoted.iter().copied().map(Role::Primary).collect(), reachable);
+        promoted
     }
 
     pub(crate) fn promote_key(&mut self, at: usize, key_id: KeyId) -> bool {
@@ -128,7 +135,7 @@ impl World {
             let orphans: Vec<KeyId> = self.groups[at].orphans().collect();
             if !orphans.is_empty() && self.is_idle() {
                 let promoted =
-                    orphans.into_iter().filter(|key_id| self.promote_key(at, *key_id)).collect();
+                    self.promote_and_exempt(at, &orphans, &self.all().collect::<Vec<_>>());
                 self.note_lossless_promotions(at, promoted)?;
             }
         }

@@ -21,8 +21,9 @@
 //! 2. A restore or removal has left it in no running Region.
 //! 3. It was made before the first record, and the Regions haven't agreed on it yet.
 //!
-//! Deleting a row overwrites all other changes to it. A Region has a deletion only if it saw the
-//! row disappear. For session keys only the retirement counts, since that takes access away.
+//! Deleting a row overwrites all other changes to it, and so does putting a set-aside version back.
+//! A Region has a deletion only if it saw the row disappear. For session keys only the retirement
+//! counts, since that takes access away. [`crate::kept_changes`] follows the dropped changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +34,7 @@ use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use crate::divergence::Divergence;
 use crate::facts::{Event, Fact, Row, facts_of, number_in};
 use crate::fault_model::Tier;
+use crate::kept_changes::{Choice, KeptChanges};
 use crate::users::account;
 
 /// What the ledger knows about one copy. The notes stay with a backup or with stopped nodes.
@@ -58,6 +60,7 @@ impl Notes {
     fn read_change(&mut self, state: &RegionState) -> Vec<Fact> {
         let before = std::mem::replace(&mut self.visible, facts_of(state));
         let mut facts: Vec<Fact> = self.visible.difference(&before).copied().collect();
+        self.deleted.retain(|row| !facts.contains(&row.with(Event::Created)));
         for gone in before.difference(&self.visible).filter(|fact| fact.event == Event::Created) {
             self.deleted.insert(gone.row);
             // Before the first record, only access keys had revocations.
@@ -108,6 +111,10 @@ pub(crate) struct Ledger {
     /// The user of each access key. Deleting that user in another history deletes the key too.
     users: BTreeMap<Row, Row>,
     divergence: Divergence,
+    kept: KeptChanges,
+    /// The facts that an operator has replaced by putting back a row without them.
+    overwritten: BTreeSet<Fact>,
+    has_put_back: bool,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -123,8 +130,12 @@ impl Ledger {
     }
 
     /// Notes a user's change that `at` has just committed.
-    pub(crate) fn change(&mut self, at: usize, state: &RegionState) {
+    pub(crate) fn change(&mut self, at: usize, state: &RegionState, choice: &Choice) {
         self.changes += 1;
+        self.kept.note_choice(choice, self.changes, state);
+        if !choice.put_back.is_empty() {
+            self.note_put_back(at, state, &choice.put_back);
+        }
         let is_under_record = state.identity_record().is_some();
         for fact in self.copies[at].read_change(state) {
             let earlier = self.entries.get(&fact);
@@ -138,10 +149,40 @@ impl Ledger {
                     .is_some_and(|it| !it.is_under_record || it.follows_legacy_change),
             };
             self.entries.insert(fact, entry);
+            if is_under_record {
+                self.kept.note_change(at, fact, self.changes);
+            }
         }
         if !is_under_record {
             self.divergence.allow_listing();
         }
+        self.forget_deleted_credentials();
+    }
+
+    fn note_put_back(&mut self, at: usize, state: &RegionState, rows: &[Row]) {
+        self.has_put_back = true;
+        let (before, after) = (&self.copies[at], facts_of(state));
+        // A Region that has missed the deletion of a row still has the changes before it.
+        let returns = |row: Row| !before.shows(row) && self.was_deleted(row);
+        let is_replaced = |fact: &&Fact| {
+            rows.contains(&fact.row)
+                && (before.visible.contains(fact) || returns(fact.row))
+                && after.contains(&fact.row.with(Event::Created))
+                && !after.contains(fact)
+        };
+        let replaced: Vec<Fact> = self.entries.keys().filter(is_replaced).copied().collect();
+        self.overwritten.extend(replaced);
+    }
+
+    fn forget_deleted_credentials(&mut self) {
+        let mut kept = std::mem::take(&mut self.kept);
+        kept.forget(|fact| fact.row.is_credential() && self.was_deleted(fact.row));
+        self.kept = kept;
+    }
+
+    /// Checks that no Region gives back access that a dropped change had taken away.
+    pub(crate) fn check_access(&self, groups: &[RegionState]) -> Result<(), String> {
+        groups.iter().enumerate().try_for_each(|(at, state)| self.kept.check_access(at, state))
     }
 
     pub(crate) fn note_user_of_key(&mut self, key: u16, user: &UniqueId) {
@@ -154,6 +195,7 @@ impl Ledger {
     }
 
     pub(crate) fn acknowledge(&mut self, change: usize) {
+        self.kept.acknowledge(change);
         for (fact, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.change == change) {
             if entry.answer == Answer::Dropped {
                 self.violations.push(format!("{fact:?} is acknowledged after it was dropped"));
@@ -185,11 +227,16 @@ impl Ledger {
             self.violations.push(format!("{region} lists {listed:?}, but nothing has diverged"));
         }
         for fact in dropped {
+            if self.overwritten.contains(&fact) {
+                continue;
+            }
+            self.kept.note_drop(at, fact);
             let is_listed = listed.contains(&fact.row.number());
             let access = self.check_returned_access(at, state, fact, is_listed, cause);
             let verdict = access.and_then(|()| self.check_drop(at, state, fact, is_listed));
             self.violations.extend(verdict.err().map(|what| format!("{region} {what} {fact:?}")));
         }
+        self.forget_deleted_credentials();
     }
 
     /// Judges a dropped change that had taken access away, whether it was at risk or not.
@@ -313,8 +360,13 @@ impl Ledger {
     }
 
     /// Notes that all Regions have a record, the same rows and one home.
-    pub(crate) fn agree(&mut self) {
+    pub(crate) fn agree(&mut self, groups: &[RegionState]) -> Result<(), String> {
         self.divergence.end();
+        let first = &self.copies[0];
+        self.overwritten.retain(|fact| match fact.event {
+            Event::Deleted => first.shows(fact.row),
+            _ => !first.visible.contains(fact),
+        });
         for (fact, entry) in &mut self.entries {
             // Deleting a row doesn't bring back a change to it that was lost before.
             let stays_lost = entry.is_at_risk
@@ -323,6 +375,7 @@ impl Ledger {
             entry.is_at_risk = stays_lost || !self.copies.iter().any(|notes| notes.has(*fact));
             entry.repeated_in = None;
         }
+        self.kept.agree(groups)
     }
 
     pub(crate) fn has_same_facts(&self, one: usize, other: usize) -> bool {
@@ -337,8 +390,9 @@ impl Ledger {
     pub(crate) fn replace(&mut self, at: usize, notes: Notes, groups: &[RegionState]) {
         let former = std::mem::replace(&mut self.copies[at], notes);
         let restored = &self.copies[at];
-        // A copy that has listed a loss may be on the losing side of a later promotion.
-        let mut revives_a_loss = restored.listed > 0;
+        // A copy that has listed a loss may be on the losing side of a later promotion. A row
+        // that was put back hides that its changes had been dropped.
+        let mut revives_a_loss = restored.listed > 0 || self.has_put_back;
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.
@@ -349,12 +403,14 @@ impl Ledger {
         if revives_a_loss {
             self.divergence.allow_listing();
         }
+        self.kept.lose(at, groups);
         self.give_up_unheld(groups);
     }
 
     /// Notes that the last Region is lost for good.
     pub(crate) fn lose_last(&mut self, groups: &[RegionState]) {
         self.copies.pop();
+        self.kept.lose(self.copies.len(), groups);
         for entry in self.entries.values_mut() {
             entry.is_at_risk |= entry.repeated_in == Some(self.copies.len());
         }

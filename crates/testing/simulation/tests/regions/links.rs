@@ -176,6 +176,10 @@ impl World {
         if let Some(message) = sender.revocation_instead_of(&row.message) {
             return Delivered::Plain(message);
         }
+        let format = row.message.format();
+        if format > OWNERSHIP_FORMAT && format > self.groups[to].format() {
+            return Delivered::Plain(Message::NOTHING);
+        }
         let sealed = match &row.message {
             Message::TransferMaterial(reference) => sender
                 .material(reference.key_id, reference.material_id)
@@ -197,6 +201,14 @@ impl World {
             _ => None,
         };
         sealed.unwrap_or_else(|| Delivered::Plain(row.message.clone()))
+    }
+
+    /// Replaces the messages that wait for `to` with a resynchronization.
+    pub(crate) fn trim(&mut self, at: usize, to: usize) -> bool {
+        let to = self.region(to);
+        let through = self.groups[at].cursor(&to).last_sent;
+        let has_backlog = self.groups[at].outbox_for(&to).next().is_some();
+        has_backlog && self.request(at, &format!("trims for {to}"), Op::TrimOutbox { to, through })
     }
 
     /// Delivers messages until no link has any.

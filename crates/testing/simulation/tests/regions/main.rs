@@ -14,6 +14,7 @@
 //! | `runbook`, `operator`, `status` | the operator in each tier, and at the end |
 //! | `identities`, `admission`, `plans`, `acknowledgements` | their commands, and failover plans |
 //! | `ledger`, `facts`, `divergence`, `checks` | the checker |
+//! | `set_aside`, `kept_changes` | decisions about set-aside rows, and the checker for them |
 //! | `key_ledger`, `key_rows`, `ciphertexts`, `moves`, `last_copies` | its part for keys |
 //! | `every_order` | short scripts, with every order of their messages |
 //! | `recoveries`, `key_recoveries`, `members`, `takeovers` | sequences with exact expectations |
@@ -32,6 +33,7 @@ mod faults;
 mod iam;
 mod identities;
 mod imports;
+mod kept_changes;
 mod key_ledger;
 mod key_recoveries;
 mod key_rows;
@@ -48,6 +50,7 @@ mod random_runs;
 mod recoveries;
 mod rollbacks;
 mod runbook;
+mod set_aside;
 mod status;
 mod takeovers;
 mod unknown_replicas;

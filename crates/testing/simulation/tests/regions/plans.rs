@@ -7,7 +7,7 @@ use meridian_state::records::plans::{
     Consent, Decision, OwnPlan, OwnerChange, Phase, Plan, PlanId, SignedDecision, StandbyChange,
     Terms, Verdict, WatchPhase, WitnessChange,
 };
-use meridian_state::records::signed_promotions::OperatorSignature;
+use meridian_state::records::signed_promotions::{OperatorSignature, Role};
 use meridian_state::{Command, RegionState, apply};
 
 use crate::fault_model::{Intervention, Tier};
@@ -20,12 +20,14 @@ pub(crate) struct Plans {
     pub(crate) decisions: Vec<Decision>,
     /// Owner and pairing of all reports that a standby has joined.
     joined: Vec<(usize, u64)>,
+    /// Whether a Region that is promoted now would get no answer from the witness.
+    pub(crate) is_witness_silent: bool,
 }
 
 impl Plans {
     pub(crate) fn new() -> Self {
         let witness = RegionState::new("meridian-witness-1".parse().unwrap(), Partition::Aws);
-        Self { witness, decisions: Vec::new(), joined: Vec::new() }
+        Self { witness, decisions: Vec::new(), joined: Vec::new(), is_witness_silent: false }
     }
 }
 
@@ -59,6 +61,7 @@ impl World {
         other: usize,
         seed: &mut Seed,
     ) -> Result<(), String> {
+        self.plans.is_witness_silent = seed.derive("witness").below(2) == 0;
         let decision = choose(seed, self.plans.decisions.iter().rev().take(3).cloned());
         match (seed.below(40), decision) {
             (0, _) => self.enable(at, other, false),
@@ -150,7 +153,7 @@ impl World {
         }
     }
 
-    fn offer(&mut self, at: usize) {
+    pub(crate) fn offer(&mut self, at: usize) {
         let Some(own) = self.plan_of(at).filter(|_| self.serves(at)) else { return };
         self.tell_witness(WitnessChange::Open(own.plan.id(), own.next_offer()));
         self.request(at, "offers a pairing", OwnerChange::Offer(own.next_offer()).into());
@@ -244,6 +247,40 @@ impl World {
             self.ledger.take_over();
         }
         has_begun
+    }
+
+    /// Returns the standby if it may have taken over, and `at` can't acknowledge changes without it.
+    pub(crate) fn lost_standby(&self, at: usize, reachable: &[usize]) -> Option<Region> {
+        let own = self.groups[at].active_plan()?;
+        let standby = &own.plan.terms.standby;
+        let answers = |it: usize| reachable.contains(&it) && self.reaches(at, it);
+        let is_lost = match own.phase {
+            Phase::Replaced | Phase::Returning => true,
+            Phase::Paired => {
+                let confirms = self.position(standby).is_some_and(answers)
+                    && self.standby_confirms(at, own, 0);
+                !confirms && self.plans.is_witness_silent
+            }
+            Phase::Alone | Phase::Disabled | Phase::Restored => false,
+        };
+        is_lost.then(|| standby.clone())
+    }
+
+    /// Does what the leader does after an operator's promotion, as in the `failover` crate.
+    pub(crate) fn exempt_promoted(&mut self, at: usize, mut roles: Vec<Role>, reachable: &[usize]) {
+        let state = &self.groups[at];
+        let may_exempt = state.own_plan().is_some_and(|own| !own.plan.terms.requires_standby);
+        if !may_exempt || !state.has_set_records() {
+            return;
+        }
+        let is_restored = state.may_have_lost_home();
+        roles.retain(|role| {
+            state.plan_for(*role).is_some() || (is_restored && *role == Role::IdentityHome)
+        });
+        if !roles.is_empty() && (is_restored || self.lost_standby(at, reachable).is_some()) {
+            self.reached.insert("a promoted role is exempt from its plan");
+            self.request(at, &format!("exempts {roles:?}"), OwnerChange::Exempt(roles).into());
+        }
     }
 
     pub(crate) fn take_over_page(&mut self, at: usize, owner: usize) {

@@ -58,8 +58,14 @@ impl World {
     fn promote_keys_if_covered(&mut self, at: usize, from: &Region, seed: &mut Seed) {
         let is_covered =
             |key_id: &KeyId| self.fault_model.covers(&self.promotion(at, Role::Primary(*key_id)));
-        let keys: Vec<KeyId> = self.replicas_of(at, from).into_iter().filter(is_covered).collect();
-        self.promote_keys(at, &keys, &self.reachable(seed));
+        let reachable = self.reachable(seed);
+        let mut keys = self.replicas_of(at, from);
+        // A lost standby may have taken over the primaries here.
+        if self.lost_standby(at, &reachable).as_ref() == Some(from) {
+            keys.extend(self.keys.iter().filter(|key| self.groups[at].depends_on_standby(**key)));
+        }
+        keys.retain(is_covered);
+        self.promote_keys(at, &keys, &reachable);
     }
 
     fn promote_home_if_covered(&mut self, at: usize, seed: &mut Seed) {
@@ -68,11 +74,15 @@ impl World {
         }
     }
 
-    /// Describes the promotion of `at`, by the owner that its status shows.
+    /// Describes the promotion of `at`, by the owner that its status shows. An own primary is
+    /// promoted because the standby may have taken it over.
     pub(crate) fn promotion(&self, at: usize, role: Role) -> Intervention {
         let state = &self.groups[at];
         let owner = match role {
             Role::IdentityHome => state.identities().regions().map(|known| &known.home),
+            Role::Primary(key_id) if state.depends_on_standby(key_id) => {
+                state.active_plan().map(|own| &own.plan.terms.standby)
+            }
             Role::Primary(key_id) => {
                 state.key(key_id).and_then(|key| Some(&key.multi_region.as_ref()?.primary))
             }

@@ -37,6 +37,9 @@ impl World {
         }
         self.admit_and_settle(0)?;
         self.compare_digests()?;
+        if self.requires_signatures && round == LAST_RESORT {
+            self.repeat_missed_decisions();
+        }
         self.follow_advice(round)
     }
 

@@ -43,14 +43,7 @@ impl World {
             (6..8, Some((key_id, primary))) => self.hand_over(primary, key_id, other),
             (8, _) => self.create_access_key(at),
             (9, _) => self.delete_access_key(at, seed),
-            (10, _) => {
-                let to = self.region(other);
-                self.request(
-                    at,
-                    &format!("trims for {to}"),
-                    Op::TrimOutbox { to, through: u64::MAX },
-                );
-            }
+            (10, _) => drop(self.trim(at, other)),
             _ if self.keys.len() < 3 => self.create_any_key(at, seed),
             _ => {}
         }

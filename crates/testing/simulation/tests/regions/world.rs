@@ -9,12 +9,14 @@ use meridian_state::apply::apply_observed;
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
-use meridian_state::records::rows::{self, Row, RowId};
+use meridian_state::records::rows::{self, IdentityRowId, Row, RowId};
+use meridian_state::records::set_aside::SetAsideChoice;
 use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::acknowledgements::Requests;
 use crate::clocks::Clocks;
 use crate::fault_model::{FaultModel, Tier};
+use crate::kept_changes::Choice;
 use crate::key_ledger::{self, Change, KeyLedger};
 use crate::ledger::{Cause, Ledger, Notes};
 use crate::links::MessageId;
@@ -274,10 +276,14 @@ impl World {
         let key_loss = last_key_loss(state);
         let key_change = Change::of(&command.op, state);
         let had_record = state.identity_record().is_some();
+        let is_own_change = changes_identities(&command.op);
+        let set_aside: Vec<_> = state.set_aside().filter(|_| is_own_change).cloned().collect();
 
         let mut concerns_keys = false;
+        let mut written = Vec::new();
         let outcome = apply_observed(state, &command, &mut |_, change| {
             concerns_keys |= may_concern_keys(change);
+            written.extend(written_identity(change).filter(|_| !set_aside.is_empty()));
         });
         self.violations.extend(self.nodes[at].replicate(&command, &outcome).err());
 
@@ -285,8 +291,12 @@ impl World {
         let is_done = outcome.is_ok();
         let state = &self.groups[at];
         let has_listed = identity_loss != last_identity_loss(state);
-        if is_done && changes_identities(&command.op) {
-            self.ledger.change(at, state);
+        if is_done && is_own_change {
+            let mut choice = Choice::default();
+            for listed in &set_aside {
+                choice.add(listed, named_rows(&command.op), &written);
+            }
+            self.ledger.change(at, state, &choice);
         } else if has_listed || identity_changes != state.identities().changes() {
             let source = self.source_of_rows(&command.op);
             self.ledger.observe(at, state, Cause { had_record, source }, tier);
@@ -390,6 +400,20 @@ const fn may_concern_keys(change: &rows::Change) -> bool {
             RowId::Outbox(..) | RowId::Identity(_) | RowId::StagedIdentity(..)
         )
     )
+}
+
+fn written_identity(change: &rows::Change) -> Option<IdentityRowId> {
+    match change {
+        rows::Change::Put(Row::Identity(row)) => Some(row.id()),
+        rows::Change::Delete(RowId::Identity(id)) => Some(id.clone()),
+        rows::Change::Put(_) | rows::Change::Delete(_) => None,
+    }
+}
+
+fn named_rows(op: &Op) -> Option<&SetAsideChoice> {
+    let Op::Identity(change) = op else { return None };
+    let IdentityChange::DecideSetAside(choice) = &**change else { return None };
+    Some(choice)
 }
 
 /// Applies a command to a clone that no ledger follows. Returns whether it was accepted.
