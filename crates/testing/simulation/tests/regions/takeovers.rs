@@ -315,3 +315,43 @@ fn a_replaced_owner_follows_two_takeovers_in_a_row() {
     assert_eq!(world.writers(), [THIRD]);
     assert!(!world.shows_risk());
 }
+
+#[test]
+fn a_standby_skips_promoted_roles_that_its_owner_changes_alone() {
+    let mut world = paired(1, false);
+    let key_id = world.keys[0];
+    world.plans.is_witness_silent = true;
+    world.promote_keys(OWNER, &[key_id], &[]);
+    assert!(world.promote_home(OWNER, &[]));
+    world.settle().unwrap();
+
+    assert!(world.set_period(OWNER, key_id) && world.create_user(OWNER));
+    assert_eq!(world.answer_requests(), 2);
+    world.replace(OWNER);
+    world.finish().unwrap();
+    assert_eq!(world.primaries(key_id), [OWNER]);
+    assert_eq!(world.writers(), [OWNER]);
+}
+
+#[test]
+fn an_offer_from_before_a_promotion_does_not_end_its_exemption_in_the_standby() {
+    let mut world = paired(1, false);
+    let key_id = world.keys[0];
+    world.settle().unwrap();
+    world.cuts.insert((OWNER, STANDBY));
+    world.offer(OWNER);
+    world.plans.is_witness_silent = true;
+    world.promote_keys(OWNER, &[key_id], &[]);
+    world.settle().unwrap();
+    world.commit(STANDBY, Op::AskForKeySets(vec![key_id]));
+    world.settle().unwrap();
+    assert_eq!(set(&world, STANDBY, key_id).epoch, set(&world, OWNER, key_id).epoch);
+
+    world.cuts.clear();
+    world.settle().unwrap();
+    assert!(world.set_period(OWNER, key_id));
+    assert_eq!(world.answer_requests(), 1);
+    world.replace(OWNER);
+    world.finish().unwrap();
+    assert_eq!(world.primaries(key_id), [OWNER]);
+}

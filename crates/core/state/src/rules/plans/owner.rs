@@ -6,6 +6,8 @@ use meridian_model::{ErrorCode, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::key_sets::Doubt;
+use crate::records::links::OutboxRow;
+use crate::records::messages::Message;
 use crate::records::plans::{
     Consent, Decision, Move, Offer, OwnPlan, OwnerChange, Phase, Plan, PlanMessage, PlanStep,
     Verdict,
@@ -158,11 +160,29 @@ fn resume(draft: &mut Draft<'_>, plan: &Plan) -> Result<(), ServiceError> {
 }
 
 /// Lets promoted roles change without the standby. Their new generation outranks any takeover from
-/// the copies that the standby had before the promotion.
+/// the copies that the standby had before the promotion, and a standby that gets a promoted copy
+/// skips it until the next offer.
 fn exempt(draft: &mut Draft<'_>, roles: &[Role]) {
     let here = draft.state.region();
+    // An offer ends all exemptions, so none can have been sent since an earlier one.
+    if !draft.state.has_exempt_roles() {
+        withdraw_offers(draft);
+    }
     for role in roles {
         draft.put(Row::Unsettled((here.clone(), *role)));
+    }
+}
+
+/// A promoted copy can reach the standby through a third Region, ahead of an older offer. The
+/// standby would take that offer for the end of the exemption.
+fn withdraw_offers(draft: &mut Draft<'_>) {
+    let state = draft.state;
+    let Some(own) = state.own_plan() else { return };
+    for row in state.outbox_for(&own.plan.terms.standby) {
+        if matches!(&row.message, Message::Plan(it) if matches!(**it, PlanMessage::Offer(_))) {
+            let withdrawn = OutboxRow { message: Message::NOTHING, ..OutboxRow::clone(row) };
+            draft.put(Row::Outbox(Arc::new(withdrawn)));
+        }
     }
 }
 

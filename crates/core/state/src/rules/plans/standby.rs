@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_model::{KeyId, OriginType, Region, ServiceError};
 
 use crate::draft::Draft;
+use crate::records::epoch::Epoch;
 use crate::records::keys::KeyRecord;
 use crate::records::plans::{
     Mandate, Offer, Plan, PlanId, PlanStep, SignedDecision, StandbyChange, Verdict, Watch,
@@ -137,16 +138,35 @@ pub(super) fn unsettle(draft: &mut Draft<'_>, owner: &Region, role: Role) {
     }
 }
 
-/// Excludes the roles that the command has moved, because their state arrives in later messages.
+/// Excludes the roles that the command has moved, because their state arrives in later messages,
+/// and those that it shows in a new generation.
 pub(crate) fn note_moves(draft: &mut Draft<'_>) {
     let state = draft.state;
     if state.watches().next().is_none() {
         return;
     }
     let is_joined = |(owner, _): &(Region, Role)| may_take_over(state, owner);
-    let moves = draft.changes.iter().filter_map(|change| moved_role(state, change));
+    let moved = |change| moved_role(state, change).or_else(|| promoted_role(state, change));
+    let moves = draft.changes.iter().filter_map(moved);
     let rows: Vec<Row> = moves.filter(is_joined).map(Row::Unsettled).collect();
     draft.changes.extend(rows.into_iter().map(Change::Put));
+}
+
+/// An owner may acknowledge changes to a promoted role alone, until its next offer. A takeover from
+/// the promoted copy would outrank those changes. A new generation doesn't show its cause, so one
+/// that the owner has taken over counts too.
+fn promoted_role(state: &RegionState, change: &Change) -> Option<(Region, Role)> {
+    let (owner, role, generation) = match change {
+        Change::Put(Row::IdentityRecord(record)) if state.has_rules_of_format_16() => {
+            (&record.owner().region, Role::IdentityHome, record.generation())
+        }
+        Change::Put(Row::Key(key)) if state.has_set_records() => {
+            let set = key.multi_region.as_ref()?;
+            (&set.primary, Role::Primary(key.key_id), Epoch(set.epoch).generation())
+        }
+        Change::Put(_) | Change::Delete(_) => return None,
+    };
+    (generation > state.generation(role)).then(|| (owner.clone(), role))
 }
 
 fn moved_role(state: &RegionState, change: &Change) -> Option<(Region, Role)> {
