@@ -156,11 +156,14 @@ pub(crate) fn note_moves(draft: &mut Draft<'_>) {
 /// the promoted copy would outrank those changes. A new generation doesn't show its cause, so one
 /// that the owner has taken over counts too.
 fn promoted_role(state: &RegionState, change: &Change) -> Option<(Region, Role)> {
+    if !state.has_rules_of_format_16() {
+        return None;
+    }
     let (owner, role, generation) = match change {
-        Change::Put(Row::IdentityRecord(record)) if state.has_rules_of_format_16() => {
+        Change::Put(Row::IdentityRecord(record)) => {
             (&record.owner().region, Role::IdentityHome, record.generation())
         }
-        Change::Put(Row::Key(key)) if state.has_set_records() => {
+        Change::Put(Row::Key(key)) => {
             let set = key.multi_region.as_ref()?;
             (&set.primary, Role::Primary(key.key_id), Epoch(set.epoch).generation())
         }
