@@ -293,6 +293,7 @@ pub(super) fn accept(
     let last_applied = numbering.sequence_base();
     draft.put_cursor(region, LinkCursor { last_applied, ..state.cursor(region) });
     groups::forget(draft, region);
+    rotation::forget_confirmations_of(draft, region);
     resync::restart(draft, region, first);
     plans::end_plans_with(draft, region);
     if let Some(own) = state.active_plan().filter(|own| own.plan.terms.standby == *region) {

@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 use meridian_model::time::days;
 use meridian_model::{
-    KeyId, KeyMaterialId, KeySpec, KeyState, OriginType, RotationType, ServiceError, Timestamp,
+    KeyId, KeyMaterialId, KeySpec, KeyState, OriginType, Region, RotationType, ServiceError,
+    Timestamp,
 };
 
 use crate::draft::{CommandResult, Draft, Outcome};
@@ -280,6 +281,27 @@ pub(crate) fn put_version(
 pub(crate) fn store(draft: &mut Draft<'_>, key: &KeyRecord, rotation: RotationRecord) {
     share(draft, key, &rotation, None);
     draft.put(Row::Rotation(Arc::new(rotation)));
+}
+
+/// Waits for a restored Region to confirm the pending imported versions again. It may have lost
+/// them, and only their owner can bring them back. Generated versions are sent to it anyway.
+pub(crate) fn forget_confirmations_of(draft: &mut Draft<'_>, restored: &Region) {
+    let state = draft.state;
+    if !state.has_rules_of_format_16() {
+        return;
+    }
+    let is_import = |pending: &PendingRotation| pending.started.is_none();
+    for rotation in state.rotations().filter(|it| it.pending.as_ref().is_some_and(is_import)) {
+        let set = state.key(rotation.key_id).and_then(|key| key.multi_region.as_ref());
+        let is_own_replica = set.is_some_and(|set| {
+            set.primary == *state.region() && set.replicas.contains_key(restored)
+        });
+        let mut changed = rotation.clone();
+        if let Some(pending) = changed.pending.as_mut().filter(|_| is_own_replica) {
+            pending.waiting_for.insert(restored.clone());
+            draft.put(Row::Rotation(Arc::new(changed)));
+        }
+    }
 }
 
 /// Updates the schedule when a disabled key is enabled again. If the current version is older than

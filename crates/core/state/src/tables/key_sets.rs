@@ -9,7 +9,7 @@ use meridian_model::{KeyId, KeyState, OriginType, Region, Timestamp};
 use crate::records::epoch::Epoch;
 use crate::records::groups::GroupId;
 use crate::records::key_sets::{Doubt, OpenQuestions, SetCopy, SetExchange, SetNotes, SetSurvey};
-use crate::records::keys::KeyRecord;
+use crate::records::keys::{KeyRecord, RotationRecord};
 use crate::records::ownership::{
     Groups, Owner, Rank, Record, Term, groups_agree, promotion_generation,
 };
@@ -49,6 +49,10 @@ impl RegionState {
     #[must_use]
     pub const fn has_set_records(&self) -> bool {
         self.tables.set_survey.is_some()
+    }
+
+    pub(crate) fn rotations(&self) -> impl Iterator<Item = &RotationRecord> {
+        self.tables.rotations.values().map(|row| &**row)
     }
 
     /// Returns this Region's copy of a key set.

@@ -257,3 +257,30 @@ fn old_nodes_cannot_say_that_a_replica_in_their_successor_was_deleted() {
     }
     assert!(world.holders(key_id).next().is_some());
 }
+
+#[test]
+fn a_restored_replica_must_confirm_an_imported_version_again() {
+    for backup_has_version in [false, true] {
+        let (mut world, key_id) = cluster(World::create_imported_key);
+        world.import_missing(EU, key_id);
+        world.back_up(EU);
+        world.import_new(US, key_id);
+        world.settle().unwrap();
+        world.import_missing(EU, key_id);
+        world.settle().unwrap();
+        if backup_has_version {
+            world.back_up(EU);
+        }
+        world.restore(world.backups.len() - 1, 0);
+        world.admit_and_settle(US).unwrap();
+
+        world.rotate(US, key_id);
+        world.check_step().unwrap();
+        assert_eq!(world.groups[US].pending_version(key_id).is_none(), backup_has_version);
+        world.import_missing(EU, key_id);
+        world.settle().unwrap();
+        world.rotate(US, key_id);
+        assert_eq!(world.groups[US].pending_version(key_id), None);
+        world.finish().unwrap();
+    }
+}
