@@ -78,7 +78,7 @@ impl World {
             (5 | 10, Some(entity), _) => self.delete_entity(at, entity),
             (6 | 11, Some(entity), _) => self.tag(at, &entity, "tag", None),
             (7 | 12..14, Some(entity), _) => self.create_access_key_for(at, &entity),
-            (8 | 14..19, Some(entity), policy) => self.add_part(at, entity, policy, seed),
+            (8 | 14..19, Some(entity), policy) => self.add_part(at, &entity, policy, seed),
             (_, Some(entity), _) => self.remove_part(at, entity, seed),
             (_, None, _) => {}
         }
@@ -176,12 +176,12 @@ impl World {
         tags.is_some_and(|tags| tags.contains_key(&format!("{REMOVAL_TAG}{part}")))
     }
 
-    fn add_part(&mut self, at: usize, to: Entity, policy: Option<EntityName>, seed: &mut Seed) {
+    fn add_part(&mut self, at: usize, to: &Entity, policy: Option<EntityName>, seed: &mut Seed) {
         let identities = self.groups[at].identities();
         let group = choose(seed, identities.groups(account(), None).map(|it| it.name.clone()));
         let (part, change) = match (seed.below(4), group, policy) {
             (0..2, Some(group), _) if to.kind == EntityKind::User => {
-                (group.clone(), IdentityChange::AddUserToGroup(membership(&to, &group)))
+                (group.clone(), IdentityChange::AddUserToGroup(membership(to, &group)))
             }
             (0..3, _, Some(name)) => {
                 let policy = identities.policy(account(), &name).unwrap().arn(Partition::Aws);
@@ -194,7 +194,7 @@ impl World {
                 (policy.clone(), IdentityChange::PutInlinePolicy { entity, policy, document })
             }
         };
-        if !self.has_removal_tag(at, &to, number_in(part.as_str())) {
+        if !self.has_removal_tag(at, to, number_in(part.as_str())) {
             self.change_identities(at, &format!("adds {part} to {}", to.name), change);
         }
     }
