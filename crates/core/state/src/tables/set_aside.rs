@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use meridian_model::AccountId;
+use meridian_model::{AccountId, Partition};
 
 use crate::records::messages::Message;
 use crate::records::ownership::Rank;
 use crate::records::rows::{IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::set_aside::{Origin, SetAsideId, SetAsideMessage, SetAsideRow};
-use crate::rules::identities::lost::name_of;
 use crate::tables::identities::IdentityTable;
 use crate::tables::region_state::RegionState;
 use crate::tables::storage::{RegionTables, Rows, Table};
@@ -73,6 +72,29 @@ impl Table for SetAsideTable {
 
 pub(crate) fn encoded_len(row: &SetAsideRow) -> usize {
     postcard::experimental::serialized_size(row).expect("postcard can encode every row")
+}
+
+/// Returns the name by which operators know a row, if it has one of its own.
+pub(crate) fn name_of(row: &IdentityRow, partition: Partition) -> Option<String> {
+    Some(match row {
+        IdentityRow::User(row) => row.arn(partition),
+        IdentityRow::Group(row) => row.arn(partition),
+        IdentityRow::Role(row) => row.arn(partition),
+        IdentityRow::Policy(row) => row.arn(partition).to_string(),
+        IdentityRow::AccessKey(row) => row.id.to_string(),
+        IdentityRow::InstanceProfile(row) => row.arn(partition),
+        IdentityRow::AccountAlias(row) => row.alias.clone(),
+        IdentityRow::OidcProvider(row) => row.arn(partition),
+        IdentityRow::Membership(row) => {
+            format!("membership of account {} in {}", row.account, row.path)
+        }
+        IdentityRow::ControlPolicy(row) => {
+            format!("service control policy {} of account {}", row.name, row.account)
+        }
+        IdentityRow::Regions(_) | IdentityRow::PolicyVersion(_) | IdentityRow::SessionKey(_) => {
+            return None;
+        }
+    })
 }
 
 impl SetAsideTable {

@@ -12,6 +12,7 @@ use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::tables::region_state::RegionState;
+use crate::tables::set_aside::name_of;
 
 /// Describes the change that is lost when `own` gives way to `new`. A policy version is left out,
 /// because its policy is listed.
@@ -35,29 +36,6 @@ pub(super) fn named(
     what: IdentityLoss,
 ) -> Option<LostIdentity> {
     Some(LostIdentity { account: row.account()?, name: name_of(row, partition)?, what })
-}
-
-/// Returns the name by which operators know a row, if it has one of its own.
-pub(crate) fn name_of(row: &IdentityRow, partition: Partition) -> Option<String> {
-    Some(match row {
-        IdentityRow::User(row) => row.arn(partition),
-        IdentityRow::Group(row) => row.arn(partition),
-        IdentityRow::Role(row) => row.arn(partition),
-        IdentityRow::Policy(row) => row.arn(partition).to_string(),
-        IdentityRow::AccessKey(row) => row.id.to_string(),
-        IdentityRow::InstanceProfile(row) => row.arn(partition),
-        IdentityRow::AccountAlias(row) => row.alias.clone(),
-        IdentityRow::OidcProvider(row) => row.arn(partition),
-        IdentityRow::Membership(row) => {
-            format!("membership of account {} in {}", row.account, row.path)
-        }
-        IdentityRow::ControlPolicy(row) => {
-            format!("service control policy {} of account {}", row.name, row.account)
-        }
-        IdentityRow::Regions(_) | IdentityRow::PolicyVersion(_) | IdentityRow::SessionKey(_) => {
-            return None;
-        }
-    })
 }
 
 /// Returns whether `new` erases or reactivates an access key. These losses are listed even without
