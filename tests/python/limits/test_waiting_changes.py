@@ -97,23 +97,26 @@ def test_a_node_warns_if_it_starts_without_the_changes_of_another_region(regions
     eu.kill(1)
     if reason == "down":
         us.kill(1)
+        eu.start(1)
     else:
         meridian("node", "recover", eu.config(), "--yes")
-    eu.start(1)
+        eu.serve_unadmitted(1)
     [warning] = [line for line in log.read_text()[earlier:].splitlines() if GAVE_UP in line]
     assert us.region in warning.partition(GAVE_UP)[2]
 
 
 @pytest.mark.slow
-def test_only_a_node_that_starts_with_data_warns_that_it_may_be_outdated(tmp_path):
+def test_only_a_region_that_has_stopped_warns_that_it_may_be_outdated(tmp_path):
     with linked(tmp_path, nodes=3) as (us, eu):
         log = us.folder / "nodes.log"
         eu.kill(1, 2, 3)
         us.set_aside("lost", 3)
         us.start(3)
-        assert GAVE_UP not in log.read_text()
         us.kill(2)
         us.start(2)
+        assert GAVE_UP not in log.read_text()
+        us.kill(1, 2, 3)
+        us.start(1, 2, 3)
         assert GAVE_UP in log.read_text()
 
 
@@ -123,9 +126,9 @@ def test_a_node_waits_for_another_region_to_elect_a_leader(tmp_path):
         us.kill(1, 2, 3)
         us.spawn(1)
         us.status()  # it answers, but has no quorum
-        eu.kill(1)
+        eu.kill(1, 2, 3)
         began = time.monotonic()
-        eu.start(1)
+        eu.start(1, 2, 3)
         assert time.monotonic() - began >= 3
 
 
