@@ -185,6 +185,9 @@ fn a_promoted_primary_uses_no_version_that_an_unknown_replica_lacks() {
     world.on_demand(SOUTH).expect("rotated");
     assert_eq!(world.current(SOUTH), 1, "any Region may have a replica");
     world.settle();
+    assert_eq!(world.current(SOUTH), 1, "EU still waits for US");
+    world.run(EU, Op::RemoveRegion { region: region(US) }).expect("removed");
+    world.settle();
     assert_eq!((world.current(EU), world.current(SOUTH)), (2, 2));
 }
 
