@@ -245,6 +245,15 @@ impl Cluster {
         self.run_command(&[arguments, &["--socket", &socket]].concat())
     }
 
+    /// Returns a node's status of its own Region, even if that doesn't serve and the command fails.
+    pub(crate) fn status(&self, place: Place) -> Option<Value> {
+        let mut command = Command::new(&self.binary);
+        command.args(["status", "--json", "--region", place.region_name(), "--socket"]);
+        let output = command.arg(self.data(place).join("admin.sock")).output().ok()?;
+        let mut all: Value = serde_json::from_slice(&output.stdout).ok()?;
+        Some(all.get_mut(0)?.take())
+    }
+
     fn log(&self, place: Place) -> PathBuf {
         self.folder.join(format!("{}-{}.log", place.region_name(), place.node))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result};
 use aws_sdk_kms::types::MultiRegionKeyType;
 
-use super::{Careless, FIRST, HEALTHY, start, status};
+use super::{Careless, FIRST, HEALTHY, start};
 use crate::clients::retry_until_known;
 use crate::cluster::{Cluster, Place, places};
 use crate::waiting::until;
@@ -24,7 +24,7 @@ impl Careless {
         }
         for place in [FIRST, HEALTHY] {
             self.check_decryption(cluster, place).await?;
-            let risks = status(cluster, place).context("no status")?["risks"].to_string();
+            let risks = cluster.status(place).context("no status")?["risks"].to_string();
             if ["primary", "admitted", "aren't serving", "the data on"]
                 .iter()
                 .any(|it| risks.contains(it))

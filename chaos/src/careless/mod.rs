@@ -9,7 +9,6 @@ mod repair;
 use anyhow::{Context, Result};
 use aws_sdk_kms::primitives::Blob;
 use meridian_fuzz_support::Seed;
-use serde_json::Value;
 
 use crate::clients::retry_until_known;
 use crate::cluster::{Cluster, Place, REGIONS};
@@ -74,12 +73,6 @@ impl Careless {
             .push((key_id.to_owned(), encrypted.ciphertext_blob.context("no ciphertext")?));
         Ok(())
     }
-}
-
-fn status(cluster: &Cluster, place: Place) -> Option<Value> {
-    let command = ["status", "--json", "--region", place.region_name()];
-    let mut all: Value = serde_json::from_str(&cluster.run_at(place, &command).ok()?).ok()?;
-    Some(all[0].take())
 }
 
 /// Starts nodes, and unseals those that ask for it.

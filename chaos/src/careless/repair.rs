@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::mistakes::restore;
-use super::{Careless, FIRST, HEALTHY, start, status};
+use super::{Careless, FIRST, HEALTHY, start};
 use crate::cluster::{Cluster, Place, REGIONS, places};
 use crate::waiting::until;
 
@@ -16,7 +16,7 @@ const RETRY_WINDOW: Duration = Duration::from_secs(10);
 /// Returns the ticket of the group of a node that serves clients or lacks only its admission, or
 /// null for the first group.
 fn serving_group(cluster: &Cluster, place: Place) -> Option<Value> {
-    let mut status = status(cluster, place)?;
+    let mut status = cluster.status(place)?;
     let recovery = &status["recovery"];
     let awaits_admission = !status["leader"].is_null()
         && recovery["isCatchingUp"] == true
@@ -34,7 +34,7 @@ impl Careless {
             Ok(place) => place?,
             Err(_) => self.restore_newest_backup(cluster).await?,
         };
-        let members = status(cluster, serving).context("no status")?["nodes"].take();
+        let members = cluster.status(serving).context("no status")?["nodes"].take();
         let group = serving_group(cluster, serving);
         let is_member = |place: &Place| {
             members.as_array().into_iter().flatten().any(|it| it["node"] == place.node)
