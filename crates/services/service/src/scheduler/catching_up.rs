@@ -43,9 +43,11 @@ impl Scheduler {
     /// Runs until the future is dropped.
     pub(super) async fn run_catch_up(&self) {
         loop {
+            // A new cluster can take a while to link its Regions, but has no outdated data.
+            let has_earlier_data = self.node.state().began_at().is_some();
             self.await_usable_state().await;
             let catching_up = async {
-                self.catch_up().await;
+                self.catch_up(has_earlier_data).await;
                 std::future::pending::<()>().await;
             };
             tokio::select! {
@@ -81,7 +83,7 @@ impl Scheduler {
     }
 
     /// Returns once this Region has caught up with all others, which may be long after it serves.
-    async fn catch_up(&self) {
+    async fn catch_up(&self, has_earlier_data: bool) {
         self.node.relink().await;
         let start = self.node.start();
         let mut others = self.node.cluster_regions().regions;
@@ -97,10 +99,9 @@ impl Scheduler {
             }
             start.enter(Stage::Serving);
             let missed = start.behind();
-            if !missed.is_empty() {
+            if has_earlier_data && !missed.is_empty() {
                 let regions = missed.iter().map(Region::as_str).collect::<Vec<_>>().join(", ");
-                // A slow start ends here too. If the cause lasts, the link warns about it.
-                tracing::info!(regions, "serving requests before catching up with other Regions");
+                tracing::warn!(regions, "serving requests before catching up with other Regions");
             }
             // One of the remaining messages may say that another Region was promoted meanwhile.
             let last_messages = last_messages.lock().clone();
