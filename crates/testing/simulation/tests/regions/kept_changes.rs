@@ -10,7 +10,8 @@
 //!
 //! 1. An operator dismisses a set-aside row that has the change.
 //! 2. Such a row is edited or put back, and the Region's copy contains that command. A decision
-//!    leaves no fact in the rows, so this is the one question that the ledger answers by rank.
+//!    leaves no fact in the rows, so this is the one question that the ledger answers by rank. A
+//!    new tag is no such edit.
 //! 3. The user, role or access key is deleted.
 //! 4. After a restore or removal, no running Region lists the change.
 

@@ -3,6 +3,7 @@
 
 use meridian_fuzz_support::Seed;
 use meridian_model::{Partition, Region};
+use meridian_state::records::ownership::CONVERTED_FORMAT;
 use meridian_state::records::plans::{
     Consent, Decision, OwnPlan, OwnerChange, Phase, Plan, PlanId, SignedDecision, StandbyChange,
     Terms, Verdict, WatchPhase, WitnessChange,
@@ -270,7 +271,7 @@ impl World {
     pub(crate) fn exempt_promoted(&mut self, at: usize, mut roles: Vec<Role>, reachable: &[usize]) {
         let state = &self.groups[at];
         let may_exempt = state.own_plan().is_some_and(|own| !own.plan.terms.requires_standby);
-        if !may_exempt || !state.has_set_records() {
+        if !may_exempt || state.format() < CONVERTED_FORMAT {
             return;
         }
         let is_restored = state.may_have_lost_home();

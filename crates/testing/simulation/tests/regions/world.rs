@@ -277,7 +277,8 @@ impl World {
         let key_change = Change::of(&command.op, state);
         let had_record = state.identity_record().is_some();
         let is_own_change = changes_identities(&command.op);
-        let set_aside: Vec<_> = state.set_aside().filter(|_| is_own_change).cloned().collect();
+        let may_decide = is_own_change && !is_tag(&command.op);
+        let set_aside: Vec<_> = state.set_aside().filter(|_| may_decide).cloned().collect();
 
         let mut concerns_keys = false;
         let mut written = Vec::new();
@@ -408,6 +409,10 @@ fn written_identity(change: &rows::Change) -> Option<IdentityRowId> {
         rows::Change::Delete(RowId::Identity(id)) => Some(id.clone()),
         rows::Change::Put(_) | rows::Change::Delete(_) => None,
     }
+}
+
+fn is_tag(op: &Op) -> bool {
+    matches!(op, Op::Identity(change) if matches!(**change, IdentityChange::Tag { .. }))
 }
 
 fn named_rows(op: &Op) -> Option<&SetAsideChoice> {
