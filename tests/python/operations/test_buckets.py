@@ -203,7 +203,8 @@ def test_slashes_hide_no_backup(
         await_backups(own, 1)
         assert meridian("backup", "list", own.config()).split()[0] == former
         assert fetched_bytes(own) > 0
-        assert all(name.startswith(f"{stored}us-east-1_") for name in store.objects)
+        places = (f"{stored}us-east-1_", f"{stored}continuous/us-east-1/")
+        assert [name for name in store.objects if not name.startswith(places)] == []
 
 
 @pytest.mark.parametrize("section", ["backup", "audit"])
