@@ -51,7 +51,7 @@ def await_admission(region: OwnRegion) -> None:
     wait_until(lambda: not region.status()["recovery"]["awaited"], "the admission", 60)
 
 
-def wipe_under_load(own: OwnDeployment, nodes: int, seed: int) -> None:
+def wipe_under_load(own: OwnDeployment, nodes: int, seed: int, *, is_admitted: bool = True) -> None:
     """Wipes all disks after a random number of changes, restores, and checks the ledger."""
     ledger, changes = Ledger(own, nodes, seed), random.Random(seed).randrange(20, 300)
     await_protection(own)
@@ -60,7 +60,8 @@ def wipe_under_load(own: OwnDeployment, nodes: int, seed: int) -> None:
         wiped_at = time.monotonic()
         own.lose(*own.processes)
     restore(own)
-    own.start(*range(1, nodes + 1))
+    start = own.start if is_admitted else own.serve_unadmitted
+    start(*range(1, nodes + 1))
     assert ledger.losses(wiped_at) == [], f"seed {seed}"
 
 
@@ -117,7 +118,8 @@ def test_one_of_two_destinations_is_enough(tmp_path: pathlib.Path, fault: str, r
         await_protection(us, places=2)
         stack.enter_context(impaired(eu, fault))
         for seed in range(rounds):
-            wipe_under_load(us, 1, seed)
+            # The automatic admission needs an answer from every Region.
+            wipe_under_load(us, 1, seed, is_admitted=fault not in ("down", "slow"))
 
 
 @pytest.mark.timed
