@@ -146,8 +146,8 @@ pub(crate) fn note_moves(draft: &mut Draft<'_>) {
         return;
     }
     let is_joined = |(owner, _): &(Region, Role)| may_take_over(state, owner);
-    let moved = |change| moved_role(state, change).or_else(|| promoted_role(state, change));
-    let moves = draft.changes.iter().filter_map(moved);
+    let role_in = |change| moved_role(state, change).or_else(|| promoted_role(state, change));
+    let moves = draft.changes.iter().filter_map(role_in);
     let rows: Vec<Row> = moves.filter(is_joined).map(Row::Unsettled).collect();
     draft.changes.extend(rows.into_iter().map(Change::Put));
 }
