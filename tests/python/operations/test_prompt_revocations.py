@@ -205,6 +205,23 @@ def test_a_new_leader_waits_for_the_lease_of_the_paused_one(region):
     assert_refused(pending, "on the former leader")
 
 
+def test_nodes_that_have_all_restarted_wait_for_the_longer_lease_of_a_paused_one(tmp_path):
+    with deployed(tmp_path, len(NODES), start=False) as own:
+        own.configure("[consistency]\nmax_staleness_ms = 6000", PATIENT)
+        own.start(*NODES)
+        region = Region(own)
+        region.lead(1)
+        key = region.on(1).new_key()
+        use = encryption(region.on(PATIENT), key)
+        succeed(use)
+        with region.paused(PATIENT):
+            own.kill(1, 2)
+            own.start(1, 2)
+            succeed(region.on(1).sign("kms", "DisableKey", KeyId=key))
+            pending = use.begin()
+        assert_refused(pending, "on the node with the longer lease")
+
+
 def test_a_retry_that_finds_the_change_made_waits_too(region):
     region.lead(1)
     admin = region.on(1)

@@ -288,7 +288,7 @@ impl NodeContext {
 
     /// Returns whether the applied state is not older than the allowed staleness.
     pub(crate) fn is_fresh(&self) -> bool {
-        self.0.group.freshness().is_some_and(|age| age <= self.0.config.max_staleness)
+        self.0.group.is_fresh()
     }
 
     /// Returns whether cryptographic operations may use the applied state without asking the

@@ -6,7 +6,8 @@
 //!
 //! Always true: a renewal is recorded before the index that it requires is read. So after the
 //! leader has applied an entry, every lease that doesn't require this entry is either recorded
-//! here, or was given before this node began to lead.
+//! here, or was given before this node began to lead. No lease is longer than the `limit` in the
+//! Region's state, so a leader can wait for a node that it has never heard from.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,8 +35,6 @@ pub(crate) struct Progress {
     pub(crate) applied: u64,
     /// Its own `max_staleness`.
     pub(crate) length: Duration,
-    /// The longest lease in the group, according to its last leader.
-    pub(crate) longest: Duration,
 }
 
 /// The leases that must end before an entry is in force on every node.
@@ -51,10 +50,6 @@ pub(crate) struct Outstanding {
 #[derive(Debug)]
 pub(crate) struct Leases {
     own_length: Duration,
-    /// The longest lease in the group according to the last leader, which may be this node.
-    longest: Duration,
-    /// The longest lease that an earlier leader may have given.
-    inherited: Duration,
     leading_term: Option<u64>,
     /// No other leader has renewed a lease after this moment, unless it is a later leader.
     began_at: Instant,
@@ -80,8 +75,6 @@ impl Leases {
     pub(crate) fn new(own_length: Duration) -> Self {
         Self {
             own_length,
-            longest: own_length,
-            inherited: own_length,
             leading_term: None,
             began_at: Instant::now(),
             members_index: 0,
@@ -104,7 +97,6 @@ impl Leases {
         // this node's election, so it's safe to assume that every node got one just now.
         self.leading_term = view.leading_term;
         self.began_at = Instant::now();
-        self.inherited = self.longest.max(self.own_length);
         self.holders.retain(|node, _| view.others.contains(node));
         for holder in self.holders.values_mut() {
             holder.length = None;
@@ -132,7 +124,6 @@ impl Leases {
 
     /// Stores a node's report.
     pub(crate) fn on_progress(&mut self, node: NodeId, progress: Progress) {
-        self.inherited = self.inherited.max(progress.longest);
         let holder = self.holders.entry(node).or_default();
         holder.length = Some(progress.length);
         holder.applied = holder.applied.max(progress.applied);
@@ -143,27 +134,30 @@ impl Leases {
         }
     }
 
-    /// Returns the longest lease among this leader and `others`. The followers keep it for the next
-    /// leader, which can't ask a node that doesn't answer.
-    pub(crate) fn announce_longest(&mut self, others: &[NodeId]) -> Duration {
-        let lengths = others.iter().map(|node| self.length_of(*node));
-        self.longest = lengths.fold(self.own_length, Duration::max);
-        self.longest
-    }
-
-    /// Stores what the leader has announced.
-    pub(crate) const fn hear_longest(&mut self, longest: Duration) {
-        self.longest = longest;
-    }
-
-    /// Returns this node's own report.
-    pub(crate) const fn own_progress(&self, applied: u64) -> Progress {
-        Progress { applied, length: self.own_length, longest: self.longest }
+    /// Returns the limit that the Region should have: as long as any member wants, and no shorter
+    /// than a lease that may still be running. The next leader goes by it alone.
+    pub(crate) fn needed_limit(&self, others: &[NodeId], limit: Duration) -> Duration {
+        let now = Instant::now();
+        let mut needed = self.own_length;
+        for node in others {
+            let reported = self.holders.get(node).and_then(|holder| holder.length);
+            needed = needed.max(reported.unwrap_or(limit));
+        }
+        let removed = self.holders.iter().filter(|(node, _)| !others.contains(node));
+        let mut expiries = removed
+            .map(|(_, holder)| holder.expires_at(self.began_at, limit))
+            .chain(self.expiry_for_former_members(limit));
+        if expiries.any(|expires_at| now < expires_at) { needed.max(limit) } else { needed }
     }
 
     /// Requires every node to apply `index`, which this node has applied. Returns the leases under
     /// which a node may still serve without it.
-    pub(crate) fn require(&mut self, index: u64, others: &[NodeId]) -> Outstanding {
+    pub(crate) fn require(
+        &mut self,
+        index: u64,
+        others: &[NodeId],
+        limit: Duration,
+    ) -> Outstanding {
         let now = Instant::now();
         for node in others {
             self.holders.entry(*node).or_default();
@@ -176,21 +170,20 @@ impl Leases {
             }
             holder.wanted = holder.wanted.max(index);
             holder.overdue.get_or_insert((index, now));
-            let renewed_at = holder.renewed_at.map_or(self.began_at, |at| at.max(self.began_at));
-            let expires_at = expiry(renewed_at, holder.length.unwrap_or(self.inherited));
+            let expires_at = holder.expires_at(self.began_at, limit);
             if now < expires_at {
                 of_nodes.push((*node, expires_at));
             }
         }
+        let of_former_members = self.expiry_for_former_members(limit).filter(|at| now < *at);
+        Outstanding { of_nodes, of_former_members }
+    }
 
+    fn expiry_for_former_members(&self, limit: Duration) -> Option<Instant> {
         // A leader renews nothing for a node whose removal is in its log. The second length allows
         // for renewals that were under way.
-        let may_have_former_members = self.members_changed_at.is_some_and(|changed_at| {
-            self.began_at.saturating_duration_since(changed_at) < self.inherited.saturating_mul(2)
-        });
-        let of_former_members = Some(expiry(self.began_at, self.inherited))
-            .filter(|expires_at| may_have_former_members && now < *expires_at);
-        Outstanding { of_nodes, of_former_members }
+        let since_change = self.began_at.saturating_duration_since(self.members_changed_at?);
+        (since_change < limit.saturating_mul(2)).then(|| expiry(self.began_at, limit))
     }
 
     /// Returns whether `node` has confirmed that it has applied `index`.
@@ -214,9 +207,13 @@ impl Leases {
             holder.is_being_asked = false;
         }
     }
+}
 
-    fn length_of(&self, node: NodeId) -> Duration {
-        self.holders.get(&node).and_then(|holder| holder.length).unwrap_or(self.inherited)
+impl Holder {
+    /// Returns the end of its lease, according to a leader whose term has begun at `began_at`.
+    fn expires_at(&self, began_at: Instant, limit: Duration) -> Instant {
+        let renewed_at = self.renewed_at.map_or(began_at, |at| at.max(began_at));
+        expiry(renewed_at, self.length.unwrap_or(limit))
     }
 }
 
@@ -238,7 +235,7 @@ mod tests {
     }
 
     fn progress(applied: u64, length: Duration) -> Progress {
-        Progress { applied, length, longest: length }
+        Progress { applied, length }
     }
 
     /// Returns the books of a node that has led for a minute.
@@ -250,7 +247,7 @@ mod tests {
     }
 
     fn wait_ms(leases: &mut Leases, index: u64, others: &[NodeId]) -> u128 {
-        let Outstanding { of_nodes, of_former_members } = leases.require(index, others);
+        let Outstanding { of_nodes, of_former_members } = leases.require(index, others, SECOND);
         let last = of_nodes.into_iter().map(|(_, at)| at).chain(of_former_members).max();
         last.map_or(0, |at| (at - Instant::now()).as_millis())
     }
@@ -290,19 +287,24 @@ mod tests {
         leases.renew(NODE, Instant::now());
         leases.observe(&View { others: Vec::new(), ..view(Some(1), 5) });
         assert_eq!(wait_ms(&mut leases, 6, &[]), 3003);
+        assert_eq!(leases.needed_limit(&[], SECOND * 3), SECOND * 3);
+        advance(SECOND * 4).await;
+        assert_eq!(leases.needed_limit(&[], SECOND * 3), SECOND);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_leader_assumes_the_longest_lease_that_any_node_has_heard_of() {
+    async fn a_new_leader_assumes_that_a_silent_node_has_the_longest_lease_allowed() {
         let mut leases = of_old_leader().await;
-        leases.hear_longest(SECOND * 2);
+        leases.on_progress(NODE, progress(4, SECOND));
         leases.observe(&view(Some(2), 0));
-        assert_eq!(wait_ms(&mut leases, 5, &[NODE]), 2002);
-        leases.on_progress(NodeId(3), Progress { longest: SECOND * 4, ..progress(5, SECOND) });
-        assert_eq!(wait_ms(&mut leases, 5, &[NODE]), 4004);
-        assert_eq!(leases.announce_longest(&[NODE, NodeId(3)]), SECOND * 4);
-        leases.on_progress(NODE, progress(5, SECOND));
-        assert_eq!(leases.announce_longest(&[NODE, NodeId(3)]), SECOND);
+        let limit = SECOND * 4;
+        let expected = (NODE, Instant::now() + Duration::from_millis(4004));
+        assert_eq!(leases.require(5, &[NODE], limit).of_nodes, [expected]);
+        assert_eq!(leases.needed_limit(&[NODE], limit), limit);
+
+        leases.on_progress(NODE, progress(5, SECOND * 2));
+        assert_eq!(leases.needed_limit(&[NODE], limit), SECOND * 2);
+        assert_eq!(leases.needed_limit(&[NODE], SECOND), SECOND * 2);
     }
 
     #[tokio::test(start_paused = true)]

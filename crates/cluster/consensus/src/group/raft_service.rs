@@ -169,7 +169,6 @@ impl RaftService {
         let response = engine.append_entries(append).await.map_err(stopped)?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.core.freshness.on_leader_message(message.echo, message.standing);
-            self.core.hear_standing(message.standing);
             let written = self.core.freshness.written_after(message.echo);
             if let Some((time, read_after)) = message.region_time_ms.zip(written) {
                 self.core.clock.follow_leader(Timestamp::from_millis(time), read_after);

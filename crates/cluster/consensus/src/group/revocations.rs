@@ -50,6 +50,25 @@ impl Revocations {
 }
 
 impl Group {
+    /// Returns whether this node's lease is running, so that it may serve from its own state.
+    #[must_use]
+    pub fn is_fresh(&self) -> bool {
+        let Some(age) = self.freshness() else { return false };
+        // A leader that has never heard from this node waits only as long as the limit says.
+        let is_within_limit = self.state().lease_limit().is_none_or(|limit| age <= limit);
+        is_within_limit && age <= self.0.core.timing.max_staleness
+    }
+
+    /// Returns the limit on leases that this leader should store, unless the state has it.
+    #[must_use]
+    pub fn new_lease_limit(&self) -> Option<Duration> {
+        let core = &self.0.core;
+        let view = core.view().filter(|view| view.leading_term.is_some())?;
+        let limit = self.state().lease_limit()?;
+        let needed = core.leases_in(&view).needed_limit(&view.others, limit);
+        (needed != limit).then_some(needed)
+    }
+
     /// Waits until every node has either applied the entry `index`, or is too stale to serve before
     /// it has. This node must have applied the entry. Takes at most the longest `max_staleness`.
     ///
@@ -58,8 +77,9 @@ impl Group {
     pub async fn await_in_force(&self, index: u64) -> Result<(), Unavailable> {
         let core = &self.0.core;
         let view = core.view().ok_or(Unavailable::Stopped)?;
+        let limit = self.state().lease_limit().unwrap_or(core.timing.max_staleness);
         let Outstanding { of_nodes, of_former_members } =
-            core.leases_in(&view).require(index, &view.others);
+            core.leases_in(&view).require(index, &view.others, limit);
         for (node, _) in &of_nodes {
             ask_for_progress(core, *node);
         }
@@ -97,12 +117,10 @@ impl Core {
             return None;
         }
         let counts_from = limit.map_or(confirmed, |limit| limit.min(confirmed));
-        let longest = self.revocations.leases().announce_longest(&view.others);
         Some(Standing {
             quorum_age_micros: wire::micros_out(self.suspensions.age(counts_from)),
             applied,
             echo_age_micros: wire::micros_out(echo_age),
-            longest_lease_micros: Some(wire::micros_out(longest)),
         })
     }
 
@@ -119,23 +137,11 @@ impl Core {
         is_settled && limit.is_none() && leases.knows_length_of(node)
     }
 
-    /// Processes the standing in an accepted message of the leader.
-    pub(crate) fn hear_standing(&self, standing: Option<Standing>) {
-        if let Some(micros) = standing.and_then(|standing| standing.longest_lease_micros) {
-            self.revocations.leases().hear_longest(Duration::from_micros(micros));
-        }
-    }
-
     /// Returns this node's report for its leader.
     pub(crate) fn own_progress(&self) -> proto::Progress {
         // An index means nothing in another history.
         let applied = if self.has_diverged() { 0 } else { self.applied() };
-        let Progress { applied, length, longest } = self.revocations.leases().own_progress(applied);
-        proto::Progress {
-            applied,
-            lease_micros: wire::micros_out(length),
-            longest_lease_micros: wire::micros_out(longest),
-        }
+        proto::Progress { applied, lease_micros: wire::micros_out(self.timing.max_staleness) }
     }
 
     /// Returns this node's report once it has applied `index`, or before the caller gives up.
@@ -153,7 +159,6 @@ impl Core {
             // to this node's own index is that certain to be no lower than the reported one.
             applied: report.applied.min(applied_before),
             length: Duration::from_micros(report.lease_micros),
-            longest: Duration::from_micros(report.longest_lease_micros),
         };
         let Some(view) = self.view() else { return };
         self.leases_in(&view).on_progress(node, progress);

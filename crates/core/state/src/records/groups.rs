@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use meridian_model::{Partition, Region, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -232,6 +233,8 @@ pub enum GroupChange {
     ServeUnadmitted,
     /// Stores the addresses at which the leader's configuration reaches another Region.
     KeepAddresses(Region, BTreeMap<u64, String>),
+    /// Stores the longest time for which a node may serve without hearing from its leader.
+    LimitLeases(Duration),
 }
 
 impl GroupChange {
@@ -251,9 +254,10 @@ impl GroupChange {
             | Self::LearnRegions(_)
             | Self::NoteDataLoss(..)
             | Self::ForgetDataLoss(_) => OWNERSHIP_FORMAT,
-            Self::AdmitHome(..) | Self::ServeUnadmitted | Self::KeepAddresses(..) => {
-                CONVERTED_FORMAT
-            }
+            Self::AdmitHome(..)
+            | Self::ServeUnadmitted
+            | Self::KeepAddresses(..)
+            | Self::LimitLeases(_) => CONVERTED_FORMAT,
         }
     }
 }

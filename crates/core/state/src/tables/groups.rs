@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_model::{Partition, Region, Timestamp};
 
@@ -17,7 +18,18 @@ use crate::records::recovery::Incarnation;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
 
+/// The limit on leases until a leader stores another one. It's the default of `max_staleness_ms`.
+const FIRST_LEASE_LIMIT: Duration = Duration::from_secs(1);
+
 impl RegionState {
+    /// Returns the longest time for which a node may serve without hearing from its leader. There
+    /// is no limit while nodes of version 0.4.0, which know none, may be members.
+    #[must_use]
+    pub fn lease_limit(&self) -> Option<Duration> {
+        let limit = self.tables.lease_limit.unwrap_or(FIRST_LEASE_LIMIT);
+        self.has_rules_of_format_16().then_some(limit)
+    }
+
     /// Returns the name of this group; `None` for old data that isn't converted yet.
     #[must_use]
     pub fn group(&self) -> Option<GroupId> {

@@ -1,8 +1,9 @@
 //! The bytes of what a returning Region stores: its wait for the admission, the addresses of other
-//! Regions, and the roles that a promotion has taken out of its failover plan.
+//! Regions, the roles that a promotion has taken out of its failover plan, and the limit on leases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_model::{Partition, Timestamp};
 use meridian_state::records::groups::GroupChange;
@@ -30,4 +31,16 @@ fn commands_and_rows_of_a_returning_region_are_read_and_written() {
     let rows = rows.map(|row| (row.id().encode(), row.encode()));
     let state = RegionState::from_rows(region("us-east-1"), Partition::Aws, rows).unwrap();
     assert_rows(&state, include_str!("../golden/catching-up-rows-v16.hex"));
+}
+
+#[test]
+fn the_limit_on_leases_is_read_and_written() {
+    let limit = Duration::from_millis(2_500);
+    let op = GroupChange::LimitLeases(limit).into();
+    let command = Command { at: Timestamp::from_millis(1_700_000_000_000), op };
+    assert_commands(&[command], include_str!("../golden/lease-limit-commands-v16.hex"));
+
+    let rows = [Row::LeaseLimit(limit)].map(|row| (row.id().encode(), row.encode()));
+    let state = RegionState::from_rows(region("us-east-1"), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/lease-limit-rows-v16.hex"));
 }

@@ -50,8 +50,7 @@ pub struct FirstAdministrator {
 /// Settings of a node's service.
 #[derive(Clone, Debug)]
 pub struct ServiceConfig {
-    /// Maximum age of the applied state. If it is older, the node waits for the leader first. So a
-    /// change that removes access takes effect on every node within this time.
+    /// Maximum age of the applied state. If it is older, the node waits for the leader first.
     pub max_staleness: Duration,
     /// Behaviour if the leader does not respond.
     pub on_stale: OnStale,

@@ -178,6 +178,9 @@ impl Scheduler {
         if !self.node.state().is_converted() || self.record_successor().await? {
             return Ok(());
         }
+        if let Some(limit) = self.node.group().new_lease_limit() {
+            self.node.commit(GroupChange::LimitLeases(limit).into()).await?;
+        }
         self.node.ensure_domain_key().await?;
         self.ensure_regions().await?;
         if self.node.state().action_requests().next().is_some() {
