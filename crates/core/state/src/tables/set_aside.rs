@@ -248,7 +248,7 @@ impl RegionState {
     }
 
     /// Returns whether a takeover or promotion has left this change behind. A newer copy counts as
-    /// soon as it is announced, because the undecided rows travel ahead of it.
+    /// soon as it is announced, because the undecided rows travel ahead of its own.
     pub(crate) fn discards_decision(&self, decided_at: &Rank) -> bool {
         let senders = self.other_regions().filter(|region| self.expects_identities_from(region));
         let announced = senders.filter_map(|region| self.reported_record(region));

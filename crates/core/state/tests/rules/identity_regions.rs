@@ -54,19 +54,24 @@ impl World {
 
     /// Delivers all messages of one link.
     pub(crate) fn deliver(&mut self, from: &str, to: &str) {
-        while let Some(row) = self.waiting(from, to) {
-            let sender = self.state(from);
-            let revocation = sender.revocation_instead_of(&row.message);
-            let message = carried(sender, revocation.as_ref().unwrap_or(&row.message));
-            let from_region = region(from);
-            let sequence = row.sequence;
-            let committed_at = row.committed_at;
-            let apply = Op::ApplyMessage { from: from_region, sequence, committed_at, message };
-            self.at(to).run(apply).expect("messages are never refused");
-            self.at(from)
-                .run(Op::AcknowledgeOutbox { to: region(to), through: sequence })
-                .expect("never refused");
-        }
+        while self.deliver_one(from, to) {}
+    }
+
+    /// Delivers the oldest message of one link. Returns false if there is none.
+    pub(crate) fn deliver_one(&mut self, from: &str, to: &str) -> bool {
+        let Some(row) = self.waiting(from, to) else { return false };
+        let sender = self.state(from);
+        let revocation = sender.revocation_instead_of(&row.message);
+        let message = carried(sender, revocation.as_ref().unwrap_or(&row.message));
+        let from_region = region(from);
+        let sequence = row.sequence;
+        let committed_at = row.committed_at;
+        let apply = Op::ApplyMessage { from: from_region, sequence, committed_at, message };
+        self.at(to).run(apply).expect("messages are never refused");
+        self.at(from)
+            .run(Op::AcknowledgeOutbox { to: region(to), through: sequence })
+            .expect("never refused");
+        true
     }
 
     /// Delivers all messages.

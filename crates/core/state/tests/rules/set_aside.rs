@@ -352,6 +352,19 @@ fn with_signed_promotions_only_the_home_can_announce_a_decision() {
     }
 }
 
+#[test]
+fn a_region_that_has_the_change_of_a_decision_has_the_decision() {
+    let mut world = fork(vec![deactivate()], Vec::new());
+    world.at(SOUTH).run(Op::RequireSignedPromotions(true)).unwrap();
+    let choice = dismiss(&ids(world.state(EU)));
+    world.at(EU).done(choice);
+    while world.state(SOUTH).identity_record() != world.state(EU).identity_record() {
+        assert_eq!(ids(world.state(SOUTH)).len(), 1);
+        assert!(world.deliver_one(EU, SOUTH));
+    }
+    assert_eq!(ids(world.state(SOUTH)), []);
+}
+
 /// Makes changes in the owner that its standby never gets, and gives the standby a takeover's record.
 fn take_over_after(changes: Vec<IdentityChange>) -> World {
     let mut world = cluster();

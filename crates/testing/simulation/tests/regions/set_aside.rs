@@ -40,18 +40,6 @@ impl World {
         }
     }
 
-    /// With signed promotions, only the current home can announce a decision. If the home has moved
-    /// to a Region that had missed one, its status asks the operator to decide again.
-    pub(crate) fn repeat_missed_decisions(&mut self) {
-        let [home] = self.writers()[..] else { return };
-        let is_missed = |id: &SetAsideId| self.groups.iter().any(|it| !listed(it).contains(id));
-        let dismiss = listed(&self.groups[home]).into_iter().filter(is_missed).collect();
-        let choice = SetAsideChoice { dismiss, ..SetAsideChoice::default() };
-        if choice != SetAsideChoice::default() && self.send_choice(home, choice) {
-            self.reached.insert("a decision has to be repeated");
-        }
-    }
-
     fn send_choice(&mut self, at: usize, choice: SetAsideChoice) -> bool {
         let state = &self.groups[at];
         let mut what = "decides".to_owned();
@@ -115,6 +103,17 @@ fn access_keys_that_are_put_back_have_their_secrets_in_every_region() {
         let statuses: Vec<_> = world.access_keys(at).map(|key| key.status).collect();
         assert_eq!(statuses, [AccessKeyStatus::Inactive, AccessKeyStatus::Active]);
     }
+}
+
+#[test]
+fn a_promotion_in_the_same_second_as_another_does_not_look_like_a_takeover() {
+    let mut world = cluster(2, false);
+    assert!(world.promote_home(EU, &[US]));
+    world.settle().unwrap();
+    let generation = |world: &World| world.groups[US].identity_record().unwrap().generation();
+    let before = generation(&world);
+    assert!(world.promote_home(US, &[]));
+    assert!(generation(&world) > before + 1);
 }
 
 #[test]

@@ -69,9 +69,10 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     let record = former.changed(draft.now);
     sending::begin_change(draft, former, &record);
     let result = change_rows(draft, change)?;
-    sending::end_change(draft);
     let ids: BTreeSet<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
+    // Decisions are part of the transfer, so that no Region has the change without them.
     set_aside::decision::note(draft, change, &ids, &record.rank);
+    sending::end_change(draft);
     journal::append(draft, ids, &record.rank);
     timeline::append(draft, &record.rank);
     home::store(draft, &record);

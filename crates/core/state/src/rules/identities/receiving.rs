@@ -114,7 +114,7 @@ fn drop_staged(draft: &mut Draft<'_>, from: &Region) {
     draft.changes.extend(ids.chain(page_ids).map(Change::Delete));
 }
 
-fn is_transferring(state: &RegionState, from: &Region) -> bool {
+pub(super) fn is_transferring(state: &RegionState, from: &Region) -> bool {
     state.peer_report(from).is_some_and(|peer| peer.incoming.is_some())
 }
 

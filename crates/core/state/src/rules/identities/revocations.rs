@@ -190,11 +190,16 @@ pub(crate) fn send_all(draft: &mut Draft<'_>, to: &Region) {
 
 /// Sends all revocations and set-aside rows, if there are any. Both restrict whatever follows.
 pub(crate) fn send_ahead_of_copy(draft: &mut Draft<'_>, to: &Region) {
+    send_lists(draft, to);
+    set_aside::send_all(draft, to);
+}
+
+/// Sends all revocations, if there are any.
+pub(super) fn send_lists(draft: &mut Draft<'_>, to: &Region) {
     let table = draft.state.revocation_table();
     for owner in table.owners() {
         send(draft, to, owner, table.list_of(owner).iter());
     }
-    set_aside::send_all(draft, to);
 }
 
 fn send<'a>(

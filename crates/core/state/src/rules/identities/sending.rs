@@ -15,7 +15,7 @@ use crate::records::messages::Message;
 use crate::records::ownership::{Groups, OWNERSHIP_FORMAT, Record, Term};
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
-use crate::rules::identities::revocations;
+use crate::rules::identities::{revocations, set_aside};
 use crate::tables::region_state::RegionState;
 
 /// The facts whose change a Region reports to all others at once.
@@ -115,10 +115,12 @@ pub(super) fn end_change(draft: &mut Draft<'_>) {
     draft.state.other_regions().for_each(|to| draft.send(to, Message::IdentitiesComplete));
 }
 
-/// Sends the record with the timeline and all rows.
+/// Sends the record with the timeline, all rows, and all that is set aside or decided.
 pub(crate) fn send_copy(draft: &mut Draft<'_>, to: &Region) {
-    revocations::send_ahead_of_copy(draft, to);
+    revocations::send_lists(draft, to);
     report(draft, to, Purpose::Transfer(Transfer::Whole));
+    // The receiver may not believe this Region's decisions until it has accepted the transfer.
+    set_aside::send_all(draft, to);
     for page in draft.state.timeline() {
         draft.send(to, Message::TimelinePage(Arc::clone(page)));
     }

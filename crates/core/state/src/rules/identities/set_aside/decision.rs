@@ -228,7 +228,18 @@ impl Check<'_> {
                 let Some(IdentityRow::Policy(policy)) = policy else { return Ok(()) };
                 require(policy.default_version != version.version, "it is the default version")
             }
-            _ => Ok(()),
+            // No other row refers to these.
+            IdentityRow::InstanceProfile(_)
+            | IdentityRow::AccountAlias(_)
+            | IdentityRow::OidcProvider(_)
+            | IdentityRow::Membership(_)
+            | IdentityRow::ControlPolicy(_)
+            // The deletion of these is never set aside (see `can_be_set_aside`).
+            | IdentityRow::User(_)
+            | IdentityRow::Role(_)
+            | IdentityRow::AccessKey(_)
+            | IdentityRow::Regions(_)
+            | IdentityRow::SessionKey(_) => Ok(()),
         }
     }
 

@@ -8,10 +8,10 @@
 //! | `decision` | putting rows back, and dismissing them |
 //!
 //! This module spreads rows and decisions. As with revocations, a Region passes on what is new to
-//! it, and sends everything ahead of a copy. Digests repair the rest, for example after an upgrade.
+//! it, and sends everything with a copy. Digests repair the rest, for example after an upgrade.
 //!
 //! Always true: a set-aside row reaches the identities only through an operator's decision. So any
-//! Region may list one.
+//! Region may list one. A Region whose copy contains a decision's change knows that decision.
 
 pub(super) mod decision;
 pub(super) mod listing;
@@ -29,6 +29,7 @@ use crate::records::ownership::Rank;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::set_aside::{SetAsideId, SetAsideKey, SetAsideMessage, SetAsideRow};
 use crate::rules::identities::ROW_LEN_MAX;
+use crate::rules::identities::receiving::is_transferring;
 use crate::tables::region_state::RegionState;
 use crate::tables::set_aside::{DECISIONS_PER_MESSAGE, encoded_len};
 use crate::tables::storage::Table;
@@ -53,7 +54,8 @@ pub(super) fn receive(draft: &mut Draft<'_>, from: &Region, message: &SetAsideMe
         }
         SetAsideMessage::Decided(rank, ids) => {
             // A decision lifts a restriction, so it takes the same trust as a change.
-            if !state.requires_signed_promotions() || state.identities().is_home(from) {
+            let may_change = state.identities().is_home(from) || is_transferring(state, from);
+            if may_change || !state.requires_signed_promotions() {
                 note_decisions(draft, rank, ids.iter().copied(), Some(from));
             }
         }
