@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::groups::GroupId;
 use crate::records::keys::{ReplicaStatus, Rotated, RotationRecord};
 use crate::records::messages::Message;
-use crate::records::ownership::{Groups, Rank, Record};
+use crate::records::ownership::{CONVERTED_FORMAT, Groups, OWNERSHIP_FORMAT, Rank, Record};
 
 /// Everything that the keys of a set share, as one Region has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,6 +128,16 @@ pub enum SetMessage {
 }
 
 impl SetMessage {
+    /// Returns the version of the encoding of messages that can express this one.
+    pub(crate) fn format(&self) -> u8 {
+        match self {
+            Self::Report(report) if report.intent == Intent::GiveUpVersions => CONVERTED_FORMAT,
+            Self::Report(_) | Self::Absent { .. } | Self::Introduce(..) | Self::AllSent(_) => {
+                OWNERSHIP_FORMAT
+            }
+        }
+    }
+
     /// Returns the set that this message is about.
     #[must_use]
     pub fn key_id(&self) -> Option<KeyId> {
@@ -181,6 +191,9 @@ pub enum Intent {
     HandOver,
     /// The receiver is to create a replica.
     Create(Box<ReplicaRequest>),
+    /// The receiver's replica waits for versions that a restore has lost, and that no other Region
+    /// has either. It is to take this copy instead.
+    GiveUpVersions,
 }
 
 /// The properties of a new replica that are not in a [`SetCopy`].

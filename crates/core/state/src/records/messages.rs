@@ -318,8 +318,8 @@ impl Message {
             | Self::IdentitiesComplete
             | Self::TimelinePage(_)
             | Self::RevokedFor(..)
-            | Self::ReplicaLost(_)
-            | Self::KeySet(_) => OWNERSHIP_FORMAT,
+            | Self::ReplicaLost(_) => OWNERSHIP_FORMAT,
+            Self::KeySet(message) => message.format(),
         }
     }
 }

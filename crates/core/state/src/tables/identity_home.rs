@@ -158,7 +158,7 @@ impl RegionState {
         }
         let ahead = self.other_regions().find(|region| {
             self.newer_identities_in(region).is_some_and(|theirs| {
-                self.trusts(region, theirs) || self.is_standby_in_doubt(&theirs.owner().region)
+                self.trusts(region, theirs) || self.may_follow_takeover(&theirs.rank)
             })
         });
         ahead.cloned().map(HomeBlocker::Behind).or_else(|| self.blocker_after_plan(record))
@@ -393,7 +393,10 @@ impl RegionState {
         }
         let expected = self.other_regions().filter(|region| self.expects_identities_from(region));
         let reported = expected.filter_map(|region| self.reported_record(region));
-        promotion_generation(reported.map(Record::generation).fold(own, u32::max), now)
+        let highest = reported.map(Record::generation).fold(own, u32::max);
+        // The next generation is left to takeovers, after which a Region sets fewer rows aside.
+        let skipped = u32::from(self.has_rules_of_format_16());
+        promotion_generation(highest.saturating_add(skipped), now)
     }
 
     /// Returns the generation that an operator signs to let this Region hand over the home.

@@ -123,8 +123,8 @@ impl RegionState {
             return Some(SetBlocker::PossiblyReplaced(region));
         }
         let (ahead, _) = open.newer.iter().find(|(region, newer)| {
-            let has_taken_over = self.was_replaced_by(region)
-                || self.is_standby_in_doubt(&newer.rank.term.owner.region);
+            let has_taken_over =
+                self.was_replaced_by(region) || self.may_follow_takeover(&newer.rank);
             self.is_region(region) && (newer.is_trusted || has_taken_over)
         })?;
         Some(SetBlocker::Behind(ahead.clone()))

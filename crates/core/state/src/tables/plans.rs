@@ -8,6 +8,7 @@ use crate::records::class::OpClass;
 use crate::records::command::Op;
 use crate::records::keys::{KeyRecord, MultiRegion};
 use crate::records::messages::Message;
+use crate::records::ownership::Rank;
 use crate::records::plans::{
     Case, Mandates, OwnPlan, Phase, Plan, PlanId, Terms, Watch, WatchPhase,
 };
@@ -73,6 +74,15 @@ impl RegionState {
     /// have taken over even if this Region can't verify that.
     pub(crate) fn is_standby_in_doubt(&self, region: &Region) -> bool {
         self.own_plan().is_some_and(|own| own.is_in_doubt && own.plan.terms.standby == *region)
+    }
+
+    /// Returns whether a newer copy that this Region can't verify may come from such a takeover.
+    /// Its owner proves nothing, because the standby may have handed the data on.
+    pub(crate) fn may_follow_takeover(&self, newer: &Rank) -> bool {
+        if self.has_rules_of_format_16() {
+            return self.own_plan().is_some_and(|own| own.is_in_doubt);
+        }
+        self.is_standby_in_doubt(&newer.term.owner.region)
     }
 
     /// Returns whether `region` is the standby, and this Region has learned of a takeover before.

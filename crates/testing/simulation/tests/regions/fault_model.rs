@@ -128,6 +128,11 @@ impl FaultModel {
         self.ancestors.insert((region, number));
     }
 
+    /// Notes that the cluster has continued without a change that only this backup has.
+    pub(crate) fn abandon_backup(&mut self, region: Region, number: usize) {
+        self.ancestors.remove(&(region, number));
+    }
+
     /// Notes that all Regions run this release, have the same data, and show no risk.
     pub(crate) fn note_agreement(&mut self) {
         self.has_agreed_since_upgrade = true;

@@ -10,8 +10,8 @@
 //! - An acknowledged change may be dropped only if it is *at risk*.
 //! - The same command must list the drop. Of several periods, it lists only the last. A rotation
 //!   may have been listed earlier instead, because the new copy can know its material by then.
-//! - Nothing may be listed unless the copies have diverged since they last agreed, or a backup from
-//!   before the end of a divergence was restored.
+//! - Nothing may be listed unless the copies have diverged since they last agreed, or a backup was
+//!   restored that has a lost change, or is older than a divergence's end or the set's deletion.
 //!
 //! A change is at risk in these cases:
 //!
@@ -128,7 +128,7 @@ pub(crate) struct Set {
     copies: Vec<Notes>,
     entries: BTreeMap<Change, Entry>,
     divergence: Divergence,
-    /// The number of agreements that have ended a divergence.
+    /// The number of agreements that have ended a divergence, and of deletions of the whole set.
     reconciliations: usize,
     /// The rules of 0.3.0 apply until the next agreement.
     is_legacy: bool,
@@ -184,6 +184,8 @@ impl Set {
             self.copies[at] = Notes::default();
             self.moves.forget_replica(region);
             self.give_up_unheld();
+            // Restores can bring the deleted set back, in a different state in each Region.
+            self.reconciliations += usize::from(self.copies.iter().all(|it| it.rows.is_none()));
             return Vec::new();
         };
         let earlier = |change: &Change| self.entries.get(change)?.overwrote;
@@ -362,7 +364,10 @@ impl Set {
 
     /// Notes that the copy in `region` is replaced by an older one, or by none.
     fn replace(&mut self, at: usize, region: &Region, notes: Notes) {
-        if notes.rows.is_some() && notes.reconciliations < self.reconciliations {
+        let is_given_up = |change| self.entries.get(change).is_some_and(|entry| entry.is_at_risk);
+        let revives_a_loss = notes.history.iter().any(is_given_up);
+        if revives_a_loss || (notes.rows.is_some() && notes.reconciliations < self.reconciliations)
+        {
             self.divergence.allow_listing();
         }
         self.copies[at] = notes;

@@ -165,7 +165,12 @@ impl World {
             Some(DisputeKind::SecondPrimary) => {
                 self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
             }
-            Some(DisputeKind::UnknownReplica) | None => false,
+            // Its primary was deleted before the key material left, and is now a new replica.
+            Some(DisputeKind::UnknownReplica) => {
+                let mut copies = self.groups.iter().filter_map(|state| Rows::of(state, key_id));
+                set.has_deleted_key() && copies.any(|rows| !rows.is_complete())
+            }
+            None => false,
         }
     }
 

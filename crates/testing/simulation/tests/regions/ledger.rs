@@ -100,6 +100,8 @@ struct Entry {
     /// The Region that made this change, if another history had made it before. Until the next
     /// agreement, the other Regions may be dropping that earlier change.
     repeated_in: Option<usize>,
+    /// Another history had made the same change, which hides that one of the two was dropped.
+    is_repeated: bool,
     /// Another history had made the same change without a record.
     follows_legacy_change: bool,
 }
@@ -145,6 +147,7 @@ impl Ledger {
                 is_under_record,
                 is_at_risk: self.divergence.endangers(at) || !is_under_record,
                 repeated_in: earlier.map(|_| at),
+                is_repeated: earlier.is_some(),
                 follows_legacy_change: earlier
                     .is_some_and(|it| !it.is_under_record || it.follows_legacy_change),
             };
@@ -211,7 +214,7 @@ impl Ledger {
         let new = state.lost_identities().rev().take_while(|loss| loss.number > known);
         let listed: Vec<u32> = new.map(|loss| number_in(&loss.lost.name)).collect();
         self.copies[at].listed += listed.len() as u64;
-        let dropped = self.read_drops(at, state, &listed, cause.source);
+        let dropped = self.read_drops(at, state, &listed, cause);
         let notes = &self.copies[at];
         if let Some(row) = notes.revoked.iter().find(|row| notes.shows(**row)) {
             self.violations.push(format!("{region} has {row:?} again after its deletion"));
@@ -233,7 +236,7 @@ impl Ledger {
             self.kept.note_drop(at, fact);
             let is_listed = listed.contains(&fact.row.number());
             let access = self.check_returned_access(at, state, fact, is_listed, cause);
-            let verdict = access.and_then(|()| self.check_drop(at, state, fact, is_listed));
+            let verdict = access.and_then(|()| self.check_drop(at, state, fact, is_listed, cause));
             self.violations.extend(verdict.err().map(|what| format!("{region} {what} {fact:?}")));
         }
         self.forget_deleted_credentials();
@@ -267,11 +270,12 @@ impl Ledger {
         state: &RegionState,
         fact: Fact,
         is_listed: bool,
+        cause: Cause,
     ) -> Result<(), &'static str> {
         let Some(entry) = self.entries.get_mut(&fact) else { return Ok(()) };
         let has_record = state.identity_record().is_some();
         let is_elsewhere = entry.repeated_in.is_some_and(|author| author != at);
-        if entry.follows_legacy_change && (is_elsewhere || !has_record) {
+        if entry.follows_legacy_change && (is_elsewhere || !cause.had_record) {
             return Ok(()); // this may be the earlier change
         }
         if entry.is_under_record && fact.event == Event::Deleted && fact.row.is_credential() {
@@ -294,10 +298,10 @@ impl Ledger {
         at: usize,
         state: &RegionState,
         listed: &[u32],
-        source: Option<usize>,
+        cause: Cause,
     ) -> Vec<Fact> {
         let mut notes = std::mem::take(&mut self.copies[at]);
-        let source = source.map(|source| &self.copies[source]);
+        let source = cause.source.map(|source| &self.copies[source]);
         let before = std::mem::replace(&mut notes.visible, facts_of(state));
         let mut dropped = Vec::new();
         for fact in before.difference(&notes.visible) {
@@ -311,7 +315,10 @@ impl Ledger {
                 // Session keys are never listed, so only their source can tell.
                 let is_merely_absent =
                     is_session_key && source.is_some_and(|source| !source.deleted.contains(&row));
-                if is_deleted && !is_merely_absent && !listed.contains(&row.number()) {
+                // Nor does an old backup list a row that is put back later, and only then deleted.
+                let may_return = !cause.had_record && self.has_put_back;
+                let is_listed = listed.contains(&row.number());
+                if is_deleted && !is_merely_absent && !may_return && !is_listed {
                     notes.deleted.insert(row);
                 }
             } else if !is_session_key {
@@ -397,7 +404,8 @@ impl Ledger {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.
             let is_hidden = entry.answer == Answer::Open && former.deleted.contains(&fact.row);
-            let may_be_lost = entry.is_at_risk || entry.answer == Answer::Dropped || is_hidden;
+            let is_dropped = entry.answer == Answer::Dropped || entry.is_repeated;
+            let may_be_lost = entry.is_at_risk || is_dropped || is_hidden;
             revives_a_loss |= may_be_lost && restored.has(*fact);
         }
         if revives_a_loss {

@@ -221,6 +221,7 @@ impl World {
         if have_sets_agreed && have_identities_agreed && is_upgraded {
             self.reached.extend(self.fault_model.lost_region().map(|_| "a disaster ends"));
             self.fault_model.note_agreement();
+            self.note_abandoned_backups();
         }
         Ok(())
     }

@@ -53,6 +53,7 @@ mod runbook;
 mod set_aside;
 mod status;
 mod takeovers;
+mod unfinished_replicas;
 mod unknown_replicas;
 mod users;
 mod world;

@@ -65,6 +65,20 @@ impl World {
         }
     }
 
+    /// A restore can bring back a deleted key set in an older state. The Regions then continue
+    /// without the later changes, which are left only in other Regions' backups.
+    pub(crate) fn note_abandoned_backups(&mut self) {
+        for key_id in &self.keys {
+            let agreed = self.groups.iter().find_map(|state| state.set_copy(*key_id));
+            let Some(agreed) = agreed else { continue };
+            for (number, Saved { state, .. }) in self.backups.iter().enumerate() {
+                if state.set_copy(*key_id).is_some_and(|it| it.record.replaces(&agreed.record)) {
+                    self.fault_model.abandon_backup(state.region().clone(), number);
+                }
+            }
+        }
+    }
+
     pub(crate) fn save(&self, at: usize) -> Saved {
         let state = self.groups[at].clone();
         let notes = self.ledger.notes(at);

@@ -8,6 +8,7 @@ use meridian_model::{KeyId, KeyState, Region};
 use meridian_state::Op;
 use meridian_state::operator::advice::{Advice, Disputed, NoPrimary, UnknownReplicas};
 use meridian_state::records::groups::Standing;
+use meridian_state::records::last_copies::Delay;
 
 use crate::facts::facts_of;
 use crate::fault_model::Tier;
@@ -37,9 +38,6 @@ impl World {
         }
         self.admit_and_settle(0)?;
         self.compare_digests()?;
-        if self.requires_signatures && round == LAST_RESORT {
-            self.repeat_missed_decisions();
-        }
         self.follow_advice(round)
     }
 
@@ -121,24 +119,25 @@ impl World {
         }
     }
 
-    /// A replica that is pending deletion can't be promoted, and one that is being created can only
-    /// be deleted.
+    /// A replica that is pending deletion can't be promoted, and one that lacks key material can
+    /// only be deleted.
     fn prepare_promotion(&mut self, at: usize, key_id: KeyId, round: u32) {
-        match self.groups[at].key(key_id).map(|key| key.state) {
-            Some(KeyState::Creating) if round > LAST_RESORT => {
+        let Some(rows) = Rows::of(&self.groups[at], key_id) else { return };
+        let is_scheduled = rows.key.state == KeyState::PendingDeletion;
+        if rows.is_complete() {
+            if is_scheduled && round >= PATIENCE {
+                self.cancel_deletion(at, key_id);
+            }
+        } else if round > LAST_RESORT {
+            let is_kept =
+                matches!(self.groups[at].deletion_delay(key_id), Some(Delay::LastCopy(_)));
+            if is_kept {
+                self.cancel_deletion(at, key_id);
+            }
+            if is_kept || !is_scheduled {
                 self.schedule_deletion(at, key_id);
-                self.let_days_pass(31);
             }
-            Some(KeyState::PendingDeletion) if round >= PATIENCE => {
-                let is_complete =
-                    Rows::of(&self.groups[at], key_id).is_some_and(|it| it.is_complete());
-                if is_complete {
-                    self.cancel_deletion(at, key_id);
-                } else if round > LAST_RESORT {
-                    self.let_days_pass(31);
-                }
-            }
-            Some(_) | None => {}
+            self.let_days_pass(31);
         }
     }
 

@@ -215,6 +215,22 @@ fn a_takeover_survives_the_restore_of_its_standby() {
 }
 
 #[test]
+fn an_owner_waits_for_a_copy_that_its_restored_standby_had_taken_over_and_handed_back() {
+    let mut world = paired(1, true);
+    world.kind = Kind::RunbookWithPlans;
+    let key_id = world.keys[0];
+    world.replace(OWNER);
+    world.await_answers(STANDBY, &[THIRD]);
+    world.hand_over(STANDBY, key_id, OWNER);
+    world.await_answers(STANDBY, &[THIRD]);
+    world.restore(STANDBY, 0);
+    world.admit_everywhere();
+    world.settle().unwrap();
+    assert!(!world.set_period(OWNER, key_id));
+    world.finish().unwrap();
+}
+
+#[test]
 fn a_late_mandate_lets_a_region_fetch_the_identities_that_it_has_refused() {
     let mut world = paired(0, true);
     world.enable(STANDBY, THIRD, false);

@@ -143,3 +143,22 @@ fn the_status_leads_a_replica_without_proof_back_to_a_primary_that_is_pending_de
     finish_covered(&mut world);
     assert!(rows(&world, EU).set().replicas.contains_key(&world.region(AP)));
 }
+
+#[test]
+fn a_rotation_waits_for_such_a_replica_after_its_primary_was_recovered() {
+    let (mut world, key_id) = cluster();
+    world.kind = Kind::RunbookWithPlans;
+    world.replace(US);
+    world.replicate(US, key_id, AP);
+    world.rotate(EU, key_id);
+    world.await_answers(EU, &[AP]);
+    world.recover(EU, 0);
+    world.cuts.insert((US, AP));
+    [US, AP].into_iter().for_each(|at| world.admit(at, EU));
+    world.settle().unwrap();
+    let version = rows(&world, EU).pending;
+    assert!(version.is_some());
+
+    finish_covered(&mut world);
+    assert_eq!(rows(&world, AP).encrypting(), version);
+}

@@ -9,6 +9,7 @@
 //! | `sending`, `receiving`, `imported` | the exchange of copies and key material |
 //! | `trust`, `signed_promotions` | whose copies are accepted |
 //! | `losses` | listing the changes that a newer copy discards |
+//! | `lost_versions` | unfinished replicas whose primary was restored |
 //! | `last_copies` | destroying a key once the other Regions have been asked |
 //! | `survey` | the switch to records, and hearing from all Regions after a restore |
 //! | `delivery`, `digests`, `resync` | message order, cross-checks and repair |
@@ -20,6 +21,7 @@ mod imported;
 pub(crate) mod last_copies;
 mod legacy;
 pub(crate) mod losses;
+mod lost_versions;
 pub mod primary;
 pub(crate) mod promotion;
 mod receiving;

@@ -269,7 +269,9 @@ impl KeySet<'_> {
         let has_dropped = !has_pending && self.drop_lost_rotation(draft);
         let is_last =
             has_pending && self.counts_as_confirmation(theirs) && self.stop_waiting_for(from);
-        let is_changed = has_joined || has_found || has_dropped || is_last;
+        let needs_own_term =
+            self.may_miss_members() && self.copy.pending().is_some() && !self.is_own(&self.copy);
+        let is_changed = has_joined || has_found || has_dropped || is_last || needs_own_term;
         if is_changed {
             self.advance();
             self.announce(draft);
@@ -278,11 +280,18 @@ impl KeySet<'_> {
     }
 
     /// After a takeover or promotion, a confirmation also says that its sender knows of no other
-    /// replica. That means nothing until the sender has seen which members this primary lacks.
+    /// replica. That means nothing until the sender has seen which members this primary lacks, or
+    /// while the primary is restored and has no term of its own (see `knows_more_than_primary`).
     fn counts_as_confirmation(&self, theirs: &SetCopy) -> bool {
         !self.may_miss_members()
             || (theirs.record.generation() == self.copy.record.generation()
+                && self.is_own(theirs)
                 && theirs.members().all(|region| self.copy.lists(region)))
+    }
+
+    /// Returns whether the current Raft group of this Region owns `copy`.
+    fn is_own(&self, copy: &SetCopy) -> bool {
+        *copy.record.owner() == self.state.set_owner(self.here())
     }
 
     fn may_miss_members(&self) -> bool {

@@ -94,7 +94,9 @@ fn receive_without_key(draft: &mut Draft<'_>, from: &Region, report: &SetReport)
         _ if state.last_restore().is_some() => Absence::PossiblyLost,
         // If the key had become the primary, the message that says so would come before this one.
         _ if copy.is_handed_over() && state.link_health(from).trims == 0 => Absence::BeforeHandOver,
-        Intent::Create(_) | Intent::Inform | Intent::Inquire => Absence::Deleted,
+        Intent::Create(_) | Intent::Inform | Intent::Inquire | Intent::GiveUpVersions => {
+            Absence::Deleted
+        }
     };
     if is_listed && state.awaits_admission() {
         recovery::list_missing_key(draft, copy.key_id());
@@ -153,7 +155,9 @@ impl KeySet<'_> {
             && self.has_reply(from, report, has_published)
         {
             self.prepare(draft, from, theirs);
-            self.send_copy(draft, from, Intent::Inform, left);
+            let is_in_vain = self.has_lost_versions_awaited_by(theirs);
+            let intent = if is_in_vain { Intent::GiveUpVersions } else { Intent::Inform };
+            self.send_copy(draft, from, intent, left);
         }
         let is_refused = self.open.newer.get(from).is_some_and(|newer| !newer.is_trusted);
         let is_news = is_replaced || (is_refused && !before.newer.contains_key(from));
@@ -167,7 +171,7 @@ impl KeySet<'_> {
     /// whether the rank here has changed.
     fn compare(&mut self, draft: &mut Draft<'_>, from: &Region, report: &SetReport) -> bool {
         let theirs = &report.copy;
-        if !self.is_outranked_by(from, report) {
+        if !self.is_outranked_by(from, report) && !self.awaits_material_of(from, theirs) {
             self.open.newer.remove(from);
             return false;
         }
@@ -209,7 +213,8 @@ impl KeySet<'_> {
         if !(theirs.missing.is_empty() || (adds_change && theirs.missing.is_subset(&own.held))) {
             return false;
         }
-        if !own.missing.is_empty() && (from == own.primary() || self.open.lacks_primary) {
+        let follows_primary = from == own.primary() && self.may_give_up_versions(from, report);
+        if !own.missing.is_empty() && (follows_primary || self.open.lacks_primary) {
             return true;
         }
         // Equal ranks differ only in damaged rows, and in changes from before the first record.

@@ -137,14 +137,14 @@ impl Findings {
                     "some keys have their primary in {region}, which is not in the cluster; run \
                      `meridian region promote --region REGION --from {region}`. To keep a replica \
                      that is pending deletion, call CancelKeyDeletion first, and delete any that \
-                     is still being created"
+                     never got all its key material"
                 ));
             }
         };
         Some(format!(
             "{keys}: the primary key does not exist in {region}; run `meridian region promote \
-             --region REGION --key-id KEY`, or delete the replica if it is still being created. \
-             To keep a replica that is pending deletion, call CancelKeyDeletion first"
+             --region REGION --key-id KEY`, or delete the replica if it never got all its key \
+             material. To keep a replica that is pending deletion, call CancelKeyDeletion first"
         ))
     }
 
