@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use meridian_model::{EntityKind, ErrorCode, Partition};
 use meridian_state::records::identities::{AccessKeyStatus, UserRecord};
-use meridian_state::records::identity_changes::{IdentityChange, Membership, NewRole};
+use meridian_state::records::identity_changes::{
+    IdentityChange, Membership, NewRole, OidcProviderUpdate,
+};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::Record;
 use meridian_state::records::plans::{OwnerChange, Plan, PlanChange, Terms};
@@ -349,6 +351,32 @@ fn with_signed_promotions_only_the_home_can_announce_a_decision() {
     for (from, left) in [(US, 1), (EU, 0)] {
         inject(&mut world, from, SOUTH, Delivered::Plain(decided.clone()));
         assert_eq!(ids(world.state(SOUTH)).len(), left);
+    }
+}
+
+#[test]
+fn new_thumbprints_and_unused_policy_versions_decide_nothing() {
+    let url = || "login.example.com".to_owned();
+    let mut world = cluster();
+    for change in [create_policy("one"), create_provider(&url())] {
+        world.at(US).done(change);
+    }
+    world.settle();
+    world.at(EU).run(Op::MoveIdentityHome { to: region(EU) }).expect("promoted");
+    world.at(US).done(new_version("one", true));
+    world.at(US).done(IdentityChange::DeleteOidcProvider { account: account(), url: url() });
+    world.settle();
+    assert_listed_everywhere(&world, 3);
+
+    let update = OidcProviderUpdate::Thumbprints(vec!["a".repeat(40)]);
+    for change in [
+        IdentityChange::UpdateOidcProvider { account: account(), url: url(), update },
+        new_version("one", false),
+        IdentityChange::DeletePolicyVersion { account: account(), policy: name("one"), version: 2 },
+    ] {
+        world.at(EU).done(change);
+        world.settle();
+        assert_listed_everywhere(&world, 3);
     }
 }
 

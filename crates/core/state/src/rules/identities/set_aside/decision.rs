@@ -13,7 +13,7 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::{ACCESS_KEYS_PER_USER, VERSIONS_PER_POLICY};
 use crate::records::accounts::FULL_ACCESS;
 use crate::records::identities::{AccessKeyRecord, ManagedPolicyRecord, Policies};
-use crate::records::identity_changes::IdentityChange;
+use crate::records::identity_changes::{IdentityChange, OidcProviderUpdate};
 use crate::records::ownership::Rank;
 use crate::records::rows::{IdentityRow, IdentityRowId};
 use crate::records::set_aside::{SetAsideChoice, SetAsideId, SetAsideRow};
@@ -29,15 +29,7 @@ pub(in crate::rules::identities) fn note(
     changed: &BTreeSet<IdentityRowId>,
     rank: &Rank,
 ) {
-    // Scripts and users with few permissions make these edits, without a thought about access.
-    let is_incidental = matches!(
-        change,
-        IdentityChange::Tag { .. }
-            | IdentityChange::Untag { .. }
-            | IdentityChange::UpdateRole { .. }
-            | IdentityChange::UpdateEntity { .. }
-    );
-    if is_incidental {
+    if is_incidental(change) {
         return;
     }
     let table = draft.state.set_aside_table();
@@ -46,6 +38,59 @@ pub(in crate::rules::identities) fn note(
         ids.extend(choice.put_back.iter().chain(&choice.dismiss));
     }
     note_decisions(draft, rank, ids.into_iter(), None);
+}
+
+/// Returns whether a change says nothing about who has access. Scripts and users with few
+/// permissions make such edits, so they must not lift a restriction.
+const fn is_incidental(change: &IdentityChange) -> bool {
+    match change {
+        IdentityChange::CreatePolicyVersion { set_as_default, .. } => !*set_as_default,
+        IdentityChange::UpdateOidcProvider { update, .. } => match update {
+            OidcProviderUpdate::Thumbprints(_) => true,
+            OidcProviderUpdate::AddClientId(_) | OidcProviderUpdate::RemoveClientId(_) => false,
+        },
+
+        IdentityChange::Tag { .. }
+        | IdentityChange::Untag { .. }
+        | IdentityChange::UpdateRole { .. }
+        | IdentityChange::UpdateEntity { .. }
+        | IdentityChange::DeletePolicyVersion { .. } => true,
+
+        IdentityChange::SetRegions { .. }
+        | IdentityChange::AddSessionKey(_)
+        | IdentityChange::ReplaceSessionKeys(_)
+        | IdentityChange::Account(_)
+        | IdentityChange::DecideSetAside(_)
+        | IdentityChange::CreateAdministrator { .. }
+        | IdentityChange::CreateUser(_)
+        | IdentityChange::CreateGroup(_)
+        | IdentityChange::CreateRole(_)
+        | IdentityChange::DeleteEntity(_)
+        | IdentityChange::DeleteServiceLinkedRole { .. }
+        | IdentityChange::AddUserToGroup(_)
+        | IdentityChange::RemoveUserFromGroup(_)
+        | IdentityChange::UpdateAssumeRolePolicy { .. }
+        | IdentityChange::PutInlinePolicy { .. }
+        | IdentityChange::DeleteInlinePolicy { .. }
+        | IdentityChange::AttachPolicy { .. }
+        | IdentityChange::AttachUnknownPolicy { .. }
+        | IdentityChange::DetachPolicy { .. }
+        | IdentityChange::SetBoundary { .. }
+        | IdentityChange::CreatePolicy(_)
+        | IdentityChange::DeletePolicy { .. }
+        | IdentityChange::SetDefaultPolicyVersion { .. }
+        | IdentityChange::CreateAccessKey(_)
+        | IdentityChange::UpdateAccessKey { .. }
+        | IdentityChange::DeleteAccessKey { .. }
+        | IdentityChange::CreateInstanceProfile(_)
+        | IdentityChange::DeleteInstanceProfile { .. }
+        | IdentityChange::AddRoleToInstanceProfile { .. }
+        | IdentityChange::RemoveRoleFromInstanceProfile { .. }
+        | IdentityChange::CreateAccountAlias { .. }
+        | IdentityChange::DeleteAccountAlias { .. }
+        | IdentityChange::CreateOidcProvider(_)
+        | IdentityChange::DeleteOidcProvider { .. } => false,
+    }
 }
 
 /// Writes the rows that are put back.
