@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_model::NodeId;
+use meridian_state::records::groups::LeaseLimit;
 use tokio::time::Instant;
 
 /// Another machine's clock may run slower than this one's by one part in this many.
@@ -53,8 +54,8 @@ pub(crate) struct Leases {
     leading_term: Option<u64>,
     /// No other leader has renewed a lease after this moment, unless it is a later leader.
     began_at: Instant,
-    members_index: u64,
-    members_changed_at: Option<Instant>,
+    /// The [`View::members_index`] at that moment.
+    first_members_index: u64,
     holders: BTreeMap<NodeId, Holder>,
 }
 
@@ -77,18 +78,13 @@ impl Leases {
             own_length,
             leading_term: None,
             began_at: Instant::now(),
-            members_index: 0,
-            members_changed_at: None,
+            first_members_index: 0,
             holders: BTreeMap::new(),
         }
     }
 
     /// Follows the role and the members. Must precede every renewal and every wait.
     pub(crate) fn observe(&mut self, view: &View) {
-        if view.members_index != self.members_index {
-            self.members_index = view.members_index;
-            self.members_changed_at = Some(Instant::now());
-        }
         if view.leading_term.is_some() && view.leading_term == self.leading_term {
             return;
         }
@@ -97,9 +93,10 @@ impl Leases {
         // this node's election, so it's safe to assume that every node got one just now.
         self.leading_term = view.leading_term;
         self.began_at = Instant::now();
+        self.first_members_index = view.members_index;
         self.holders.retain(|node, _| view.others.contains(node));
-        for holder in self.holders.values_mut() {
-            holder.length = None;
+        for node in &view.others {
+            self.holders.entry(*node).or_default().length = None;
         }
     }
 
@@ -136,18 +133,20 @@ impl Leases {
 
     /// Returns the limit that the Region should have: as long as any member wants, and no shorter
     /// than a lease that may still be running. The next leader goes by it alone.
-    pub(crate) fn needed_limit(&self, others: &[NodeId], limit: Duration) -> Duration {
-        let now = Instant::now();
-        let mut needed = self.own_length;
-        for node in others {
+    pub(crate) fn needed_limit(&self, view: &View, limit: LeaseLimit) -> LeaseLimit {
+        let mut length = self.own_length;
+        for node in &view.others {
             let reported = self.holders.get(node).and_then(|holder| holder.length);
-            needed = needed.max(reported.unwrap_or(limit));
+            length = length.max(reported.unwrap_or(limit.length));
         }
-        let removed = self.holders.iter().filter(|(node, _)| !others.contains(node));
+        let removed = self.holders.iter().filter(|(node, _)| !view.others.contains(node));
         let mut expiries = removed
-            .map(|(_, holder)| holder.expires_at(self.began_at, limit))
+            .map(|(_, holder)| holder.expires_at(self.began_at, limit.length))
             .chain(self.expiry_for_former_members(limit));
-        if expiries.any(|expires_at| now < expires_at) { needed.max(limit) } else { needed }
+        if expiries.any(|expires_at| Instant::now() < expires_at) {
+            return LeaseLimit { length: length.max(limit.length), ..limit };
+        }
+        LeaseLimit { length, members_index: view.members_index }
     }
 
     /// Requires every node to apply `index`, which this node has applied. Returns the leases under
@@ -156,7 +155,7 @@ impl Leases {
         &mut self,
         index: u64,
         others: &[NodeId],
-        limit: Duration,
+        limit: LeaseLimit,
     ) -> Outstanding {
         let now = Instant::now();
         for node in others {
@@ -170,7 +169,7 @@ impl Leases {
             }
             holder.wanted = holder.wanted.max(index);
             holder.overdue.get_or_insert((index, now));
-            let expires_at = holder.expires_at(self.began_at, limit);
+            let expires_at = holder.expires_at(self.began_at, limit.length);
             if now < expires_at {
                 of_nodes.push((*node, expires_at));
             }
@@ -179,11 +178,10 @@ impl Leases {
         Outstanding { of_nodes, of_former_members }
     }
 
-    fn expiry_for_former_members(&self, limit: Duration) -> Option<Instant> {
-        // A leader renews nothing for a node whose removal is in its log. The second length allows
-        // for renewals that were under way.
-        let since_change = self.began_at.saturating_duration_since(self.members_changed_at?);
-        (since_change < limit.saturating_mul(2)).then(|| expiry(self.began_at, limit))
+    /// An earlier leader may have removed a node, and failed before that node's lease had expired.
+    fn expiry_for_former_members(&self, limit: LeaseLimit) -> Option<Instant> {
+        let is_unsettled = limit.members_index < self.first_members_index;
+        is_unsettled.then(|| expiry(self.began_at, limit.length))
     }
 
     /// Returns whether `node` has confirmed that it has applied `index`.
@@ -234,6 +232,10 @@ mod tests {
         View { leading_term, members_index, others: vec![NODE] }
     }
 
+    fn limit(seconds: u32, members_index: u64) -> LeaseLimit {
+        LeaseLimit { length: SECOND * seconds, members_index }
+    }
+
     fn progress(applied: u64, length: Duration) -> Progress {
         Progress { applied, length }
     }
@@ -247,7 +249,8 @@ mod tests {
     }
 
     fn wait_ms(leases: &mut Leases, index: u64, others: &[NodeId]) -> u128 {
-        let Outstanding { of_nodes, of_former_members } = leases.require(index, others, SECOND);
+        let Outstanding { of_nodes, of_former_members } =
+            leases.require(index, others, limit(1, 4));
         let last = of_nodes.into_iter().map(|(_, at)| at).chain(of_former_members).max();
         last.map_or(0, |at| (at - Instant::now()).as_millis())
     }
@@ -285,37 +288,37 @@ mod tests {
         let mut leases = of_old_leader().await;
         leases.on_progress(NODE, progress(4, SECOND * 3));
         leases.renew(NODE, Instant::now());
-        leases.observe(&View { others: Vec::new(), ..view(Some(1), 5) });
+        let alone = View { others: Vec::new(), ..view(Some(1), 5) };
+        leases.observe(&alone);
         assert_eq!(wait_ms(&mut leases, 6, &[]), 3003);
-        assert_eq!(leases.needed_limit(&[], SECOND * 3), SECOND * 3);
+        assert_eq!(leases.needed_limit(&alone, limit(3, 0)), limit(3, 0));
         advance(SECOND * 4).await;
-        assert_eq!(leases.needed_limit(&[], SECOND * 3), SECOND);
+        assert_eq!(leases.needed_limit(&alone, limit(3, 0)), limit(1, 5));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_new_leader_assumes_that_a_silent_node_has_the_longest_lease_allowed() {
         let mut leases = of_old_leader().await;
         leases.on_progress(NODE, progress(4, SECOND));
-        leases.observe(&view(Some(2), 0));
-        let limit = SECOND * 4;
+        let view = view(Some(2), 0);
+        leases.observe(&view);
         let expected = (NODE, Instant::now() + Duration::from_millis(4004));
-        assert_eq!(leases.require(5, &[NODE], limit).of_nodes, [expected]);
-        assert_eq!(leases.needed_limit(&[NODE], limit), limit);
+        assert_eq!(leases.require(5, &[NODE], limit(4, 0)).of_nodes, [expected]);
+        assert_eq!(leases.needed_limit(&view, limit(4, 0)), limit(4, 0));
 
         leases.on_progress(NODE, progress(5, SECOND * 2));
-        assert_eq!(leases.needed_limit(&[NODE], limit), SECOND * 2);
-        assert_eq!(leases.needed_limit(&[NODE], SECOND), SECOND * 2);
+        assert_eq!(leases.needed_limit(&view, limit(4, 0)), limit(2, 0));
+        assert_eq!(leases.needed_limit(&view, limit(1, 0)), limit(2, 0));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_leader_waits_for_former_members_only_after_a_recent_change() {
-        for (since_change, expected_ms) in [(SECOND / 2, 1001), (SECOND * 3, 0)] {
+    async fn a_leader_waits_for_former_members_only_if_its_predecessor_left_a_change_unsettled() {
+        for (at_election, expected_ms) in [(5, 1001), (4, 0)] {
             let mut leases = Leases::new(SECOND);
-            leases.observe(&view(None, 4));
-            advance(since_change).await;
-            leases.observe(&view(Some(2), 4));
-            leases.on_progress(NODE, progress(5, SECOND));
-            assert_eq!(wait_ms(&mut leases, 5, &[NODE]), expected_ms);
+            leases.observe(&view(Some(2), at_election));
+            leases.observe(&view(Some(2), 6));
+            leases.on_progress(NODE, progress(7, SECOND));
+            assert_eq!(wait_ms(&mut leases, 7, &[NODE]), expected_ms);
         }
     }
 }

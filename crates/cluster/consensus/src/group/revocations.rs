@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::NodeId;
+use meridian_state::records::groups::LeaseLimit;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -55,17 +56,17 @@ impl Group {
     pub fn is_fresh(&self) -> bool {
         let Some(age) = self.freshness() else { return false };
         // A leader that has never heard from this node waits only as long as the limit says.
-        let is_within_limit = self.state().lease_limit().is_none_or(|limit| age <= limit);
+        let is_within_limit = self.state().lease_limit().is_none_or(|limit| age <= limit.length);
         is_within_limit && age <= self.0.core.timing.max_staleness
     }
 
     /// Returns the limit on leases that this leader should store, unless the state has it.
     #[must_use]
-    pub fn new_lease_limit(&self) -> Option<Duration> {
+    pub fn new_lease_limit(&self) -> Option<LeaseLimit> {
         let core = &self.0.core;
         let view = core.view().filter(|view| view.leading_term.is_some())?;
         let limit = self.state().lease_limit()?;
-        let needed = core.leases_in(&view).needed_limit(&view.others, limit);
+        let needed = core.leases_in(&view).needed_limit(&view, limit);
         (needed != limit).then_some(needed)
     }
 
@@ -77,7 +78,8 @@ impl Group {
     pub async fn await_in_force(&self, index: u64) -> Result<(), Unavailable> {
         let core = &self.0.core;
         let view = core.view().ok_or(Unavailable::Stopped)?;
-        let limit = self.state().lease_limit().unwrap_or(core.timing.max_staleness);
+        let during_upgrade = LeaseLimit { length: core.timing.max_staleness, members_index: 0 };
+        let limit = self.state().lease_limit().unwrap_or(during_upgrade);
         let Outstanding { of_nodes, of_former_members } =
             core.leases_in(&view).require(index, &view.others, limit);
         for (node, _) in &of_nodes {

@@ -16,6 +16,15 @@ pub const LINEAGE_FORMAT: u8 = 14;
 /// The number of leaders that a group remembers.
 pub(crate) const TENURES_MAX: usize = 1_000;
 
+/// Which nodes may serve without hearing from their leader, and for how long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseLimit {
+    /// The longest lease.
+    pub length: Duration,
+    /// The index of the entry that names the members. No node that left before it has a lease.
+    pub members_index: u64,
+}
+
 /// The part of the Raft log that one leader has written. It ends where the next one begins.
 ///
 /// The log is purged, but these rows stay. With them, a node can tell whether a snapshot continues
@@ -233,8 +242,8 @@ pub enum GroupChange {
     ServeUnadmitted,
     /// Stores the addresses at which the leader's configuration reaches another Region.
     KeepAddresses(Region, BTreeMap<u64, String>),
-    /// Stores the longest time for which a node may serve without hearing from its leader.
-    LimitLeases(Duration),
+    /// Stores what the next leader has to assume about leases.
+    LimitLeases(LeaseLimit),
 }
 
 impl GroupChange {

@@ -369,9 +369,9 @@ macro_rules! region_tables {
             124 PeerAddresses(Arc<(Region, BTreeMap<u64, String>)>), version |_| 16,
                 id (region: Region) = |row| row.0.clone(),
                 in peer_addresses: OrdMap<Region, Arc<(Region, BTreeMap<u64, String>)>>;
-            /// The longest time for which a node may serve without hearing from its leader.
-            125 LeaseLimit(std::time::Duration), version |_| 16,
-                in lease_limit: Option<std::time::Duration>;
+            /// Which nodes may serve without hearing from their leader, and for how long.
+            125 LeaseLimit($crate::records::groups::LeaseLimit), version |_| 16,
+                in lease_limit: Option<$crate::records::groups::LeaseLimit>;
             /// A version of an identity that a newer copy has discarded.
             140 SetAside(Arc<SetAsideRow>), version |_| 16,
                 id (id: SetAsideId) = |row| row.id,

@@ -48,7 +48,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
                 draft.put(Row::PeerAddresses(Arc::new((region.clone(), addresses.clone()))));
             }
         }
-        GroupChange::LimitLeases(length) => draft.put(Row::LeaseLimit(*length)),
+        GroupChange::LimitLeases(limit) => draft.put(Row::LeaseLimit(*limit)),
         GroupChange::LearnRegions(list) => draft.put(Row::RegionList(list.clone())),
         GroupChange::NoteDataLoss(peer, loss) => {
             if state.needs_data_loss_note(peer, *loss) {

@@ -10,22 +10,22 @@ use std::time::Duration;
 use meridian_model::{Partition, Region, Timestamp};
 
 use crate::records::groups::{
-    DataLoss, GroupId, Introduction, PeerMember, RegionList, Removal, SignedGroup, Standing,
-    Tenure, UnfinishedRemoval,
+    DataLoss, GroupId, Introduction, LeaseLimit, PeerMember, RegionList, Removal, SignedGroup,
+    Standing, Tenure, UnfinishedRemoval,
 };
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Incarnation;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
 
-/// The limit on leases until a leader stores another one. It's the default of `max_staleness_ms`.
-const FIRST_LEASE_LIMIT: Duration = Duration::from_secs(1);
+/// The limit on leases until a leader stores another one. It fits the default settings.
+const FIRST_LEASE_LIMIT: LeaseLimit =
+    LeaseLimit { length: Duration::from_secs(1), members_index: 0 };
 
 impl RegionState {
-    /// Returns the longest time for which a node may serve without hearing from its leader. There
-    /// is no limit while nodes of version 0.4.0, which know none, may be members.
+    /// Returns the limit on leases. There is none while nodes of version 0.4.0 may be members.
     #[must_use]
-    pub fn lease_limit(&self) -> Option<Duration> {
+    pub fn lease_limit(&self) -> Option<LeaseLimit> {
         let limit = self.tables.lease_limit.unwrap_or(FIRST_LEASE_LIMIT);
         self.has_rules_of_format_16().then_some(limit)
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{Partition, Timestamp};
-use meridian_state::records::groups::GroupChange;
+use meridian_state::records::groups::{GroupChange, LeaseLimit};
 use meridian_state::records::plans::OwnerChange;
 use meridian_state::records::rows::Row;
 use meridian_state::records::signed_promotions::Role;
@@ -35,7 +35,7 @@ fn commands_and_rows_of_a_returning_region_are_read_and_written() {
 
 #[test]
 fn the_limit_on_leases_is_read_and_written() {
-    let limit = Duration::from_millis(2_500);
+    let limit = LeaseLimit { length: Duration::from_millis(2_500), members_index: 7 };
     let op = GroupChange::LimitLeases(limit).into();
     let command = Command { at: Timestamp::from_millis(1_700_000_000_000), op };
     assert_commands(&[command], include_str!("../golden/lease-limit-commands-v16.hex"));
