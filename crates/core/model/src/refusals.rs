@@ -45,7 +45,8 @@ refusals! {
          attempt, but an earlier one may have taken effect. Send the request there, or try again.";
     cut_off_from_standby(standby) KmsInternal
         "This Region cannot get a confirmation from its standby Region {standby}; nothing was \
-         changed. Send the request there, or try again.";
+         changed by this attempt, but an earlier one may have taken effect. Send the request \
+         there, or try again.";
     disks_full() KmsInternal
         "The disks of the Region's nodes are full; nothing was changed. Try the request again \
          later.";
