@@ -164,7 +164,8 @@ def test_a_silent_region_delays_only_a_whole_region_and_is_a_risk(tmp_path):
             assert "before catching up" not in eu.log()
 
         eu.kill(1, 2, 3)
-        delete_key(us, "ann", ann)
+        # After a long pause, us-east-1 first waits for the other Region itself.
+        assert first_answer(lambda: delete_key(us, "ann", ann)) == ALLOWED
         with frozen(us):
             eu.start(1, 2, 3)
             assert f"hasn't caught up with {US} since it started, so it may allow" in risks(eu)
