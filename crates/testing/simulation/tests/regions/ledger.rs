@@ -100,10 +100,20 @@ struct Entry {
     /// The Region that made this change, if another history had made it before. Until the next
     /// agreement, the other Regions may be dropping that earlier change.
     repeated_in: Option<usize>,
-    /// Another history had made the same change, which hides that one of the two was dropped.
-    is_repeated: bool,
-    /// Another history had made the same change without a record.
-    follows_legacy_change: bool,
+    precedent: Option<Precedent>,
+}
+
+impl Entry {
+    fn follows_legacy_change(&self) -> bool {
+        self.precedent == Some(Precedent::WithoutRecord)
+    }
+}
+
+/// How another history had made the same change. That hides that one of the two was dropped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Precedent {
+    UnderRecord,
+    WithoutRecord,
 }
 
 #[derive(Clone, Default)]
@@ -147,9 +157,10 @@ impl Ledger {
                 is_under_record,
                 is_at_risk: self.divergence.endangers(at) || !is_under_record,
                 repeated_in: earlier.map(|_| at),
-                is_repeated: earlier.is_some(),
-                follows_legacy_change: earlier
-                    .is_some_and(|it| !it.is_under_record || it.follows_legacy_change),
+                precedent: earlier.map(|it| {
+                    let is_legacy = !it.is_under_record || it.follows_legacy_change();
+                    if is_legacy { Precedent::WithoutRecord } else { Precedent::UnderRecord }
+                }),
             };
             self.entries.insert(fact, entry);
             if is_under_record {
@@ -275,7 +286,7 @@ impl Ledger {
         let Some(entry) = self.entries.get_mut(&fact) else { return Ok(()) };
         let has_record = state.identity_record().is_some();
         let is_elsewhere = entry.repeated_in.is_some_and(|author| author != at);
-        if entry.follows_legacy_change && (is_elsewhere || !cause.had_record) {
+        if entry.follows_legacy_change() && (is_elsewhere || !cause.had_record) {
             return Ok(()); // this may be the earlier change
         }
         if entry.is_under_record && fact.event == Event::Deleted && fact.row.is_credential() {
@@ -404,7 +415,7 @@ impl Ledger {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.
             let is_hidden = entry.answer == Answer::Open && former.deleted.contains(&fact.row);
-            let is_dropped = entry.answer == Answer::Dropped || entry.is_repeated;
+            let is_dropped = entry.answer == Answer::Dropped || entry.precedent.is_some();
             let may_be_lost = entry.is_at_risk || is_dropped || is_hidden;
             revives_a_loss |= may_be_lost && restored.has(*fact);
         }

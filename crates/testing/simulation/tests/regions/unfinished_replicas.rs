@@ -16,7 +16,9 @@ fn rotated_after_backup(replicas: &[usize]) -> (World, KeyId) {
     let mut world = World::of(Kind::Runbook, 3, false);
     world.create_key(US);
     let key_id = world.keys[0];
-    replicas.iter().for_each(|to| world.replicate(US, key_id, *to));
+    for to in replicas {
+        world.replicate(US, key_id, *to);
+    }
     world.settle().unwrap();
     world.back_up(US);
     for _ in 0..2 {

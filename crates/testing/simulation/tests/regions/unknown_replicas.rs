@@ -154,7 +154,8 @@ fn a_rotation_waits_for_such_a_replica_after_its_primary_was_recovered() {
     world.await_answers(EU, &[AP]);
     world.recover(EU, 0);
     world.cuts.insert((US, AP));
-    [US, AP].into_iter().for_each(|at| world.admit(at, EU));
+    world.admit(US, EU);
+    world.admit(AP, EU);
     world.settle().unwrap();
     let version = rows(&world, EU).pending;
     assert!(version.is_some());
