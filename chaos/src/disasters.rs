@@ -114,7 +114,7 @@ fn lose(cluster: &mut Cluster, places: &[Place]) -> Result<()> {
 
 async fn start_again(cluster: &mut Cluster, first: Place, others: &[Place]) -> Result<()> {
     cluster.start_node(first)?;
-    // With other Regions, the node would wait for its admission. The scenarios check it before that.
+    // With other Regions, the node would wait for its admission. The scenarios check it earlier.
     let serves = async || {
         drop(cluster.run_at(first, &["region", "resume", "--yes"]));
         cluster.is_ready(first).then_some(())

@@ -103,11 +103,18 @@ def test_access_that_the_old_home_took_away_stays_away(tmp_path):
         assert "current:   Active\n    set aside: Inactive" in shown
         assert not any(secret in shown for _, secret in keys.values())
 
-        # Editing a listed identity is a decision about it.
-        eu.client("iam").attach_user_policy(
-            UserName="denied", PolicyArn="arn:aws:iam::aws:policy/IAMReadOnlyAccess"
-        )
+        # Only an edit that reverses the set-aside change gives the access back.
+        new_home = eu.client("iam")
+        later = policy("Deny", "kms:Sign")
+        new_home.put_user_policy(UserName="detached", PolicyName="later", PolicyDocument=later)
+        new_home.attach_user_policy(UserName="denied", PolicyArn=ADMINISTRATOR)
+        assert access(eu) == {"untouched"}
+        new_home.put_user_policy(UserName="denied", PolicyName="deny", PolicyDocument=later)
         assert access(eu) == {"untouched", "denied"}
+
+        # Putting "detached" back would remove its later Deny.
+        eu.command("region", "set-aside", "--put-back=all", "--yes", fails=id_of(eu, "detached"))
+        assert len(set_aside(eu)) == 5
         choice = ["region", "set-aside", "--put-back=all", f"--dismiss={id_of(eu, 'detached')}"]
         eu.command(*choice, fails="Add --yes")
         us.command(*choice, "--yes", fails="which is the identity home")
@@ -158,7 +165,7 @@ def test_a_user_does_not_get_access_back_by_editing_itself(tmp_path):
 
         ann, tags = eu.client("iam", key), [{"Key": "team", "Value": "keys"}]
         assert is_allowed(lambda: ann.tag_user(UserName="ann", Tags=tags))
-        assert not is_allowed(lambda: ann.delete_user_policy(UserName="ann", PolicyName="edits"))
+        assert is_allowed(lambda: ann.delete_user_policy(UserName="ann", PolicyName="edits"))
         assert not is_allowed(eu.client("kms", key).list_keys)
 
 

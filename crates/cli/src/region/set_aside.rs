@@ -52,6 +52,7 @@ impl Arguments {
             return Output::new(&listed, listing(&listed));
         }
 
+        self.require_ids_for_conflicts(&put_back, &listed)?;
         console.note(
             &(chosen("To put back", &put_back, &listed) + &chosen("To dismiss", &dismiss, &listed)),
         );
@@ -72,6 +73,27 @@ impl Arguments {
             }
         };
         Output::new(&left, format!("Put back {back} and dismissed {dropped}. {rest}\n"))
+    }
+
+    /// A set-aside version replaces the whole identity, so "all" could give back access that was
+    /// taken away after the failover.
+    fn require_ids_for_conflicts(
+        &self,
+        put_back: &[String],
+        listed: &SetAsideChanges,
+    ) -> Result<()> {
+        let conflicts = listed.changes.iter().filter(|change| change.may_undo);
+        let unnamed: String = conflicts
+            .filter(|change| put_back.contains(&change.id) && !self.put_back.contains(&change.id))
+            .map(describe)
+            .collect();
+        ensure!(
+            unnamed.is_empty(),
+            "\"all\" doesn't cover identities that may have changed since the failover. Compare \
+             their versions, and add each ID to --put-back or --dismiss:\n\n{}",
+            unnamed.trim_end()
+        );
+        Ok(())
     }
 }
 
@@ -104,9 +126,8 @@ fn listing(listed: &SetAsideChanges) -> String {
 }
 
 fn describe(change: &SetAsideChange) -> String {
-    let SetAsideChange { id, identity, account, made_in, .. } = change;
-    let mut text =
-        format!("{id}  {identity}\n  {} in {made_in}, account {account}\n", change.verb());
+    let SetAsideChange { id, identity, account, .. } = change;
+    let mut text = format!("{id}  {identity}\n  account {account}, {}\n", change.summary());
     for difference in change.differences() {
         let _ = writeln!(
             text,

@@ -41,8 +41,9 @@ refusals! {
          deleted here may still work in other Regions. Send the request to another Region too, or \
          try again.";
     replaced_by_standby(standby) KmsInternal
-        "The standby Region {standby} may have taken over from this one; nothing was changed by this \
-         attempt, but an earlier one may have taken effect. Send the request there, or try again.";
+        "The standby Region {standby} may have taken over from this one; nothing was changed by \
+         this attempt, but an earlier one may have taken effect. Send the request there, or try \
+         again.";
     cut_off_from_standby(standby) KmsInternal
         "This Region cannot get a confirmation from its standby Region {standby}; nothing was \
          changed by this attempt, but an earlier one may have taken effect. Send the request \

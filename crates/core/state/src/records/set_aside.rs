@@ -59,6 +59,15 @@ pub struct Origin {
     pub home: Region,
 }
 
+impl Origin {
+    /// Returns whether the change with this rank was made in a later term.
+    pub(crate) fn precedes(&self, rank: &Rank) -> bool {
+        let term = &rank.term;
+        (self.generation, self.number, &self.home)
+            < (term.generation, term.number, &term.owner.region)
+    }
+}
+
 /// Everything about a set-aside row except its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {

@@ -363,7 +363,7 @@ macro_rules! region_tables {
             /// How far the backups of other Raft groups were restored, or listed as lost changes.
             122 KnownBackups(BackupPosition), version |_| 16,
                 in known_backups: Option<BackupPosition>;
-            /// Present from a restore until an operator lets the Region serve without its admission.
+            /// Present from a restore until an operator lets the unadmitted Region serve.
             123 RestoreHold(()), version |()| 16, in restore_hold: Option<()>;
             /// The configured addresses of another Region's nodes, for nodes whose file lacks them.
             124 PeerAddresses(Arc<(Region, BTreeMap<u64, String>)>), version |_| 16,

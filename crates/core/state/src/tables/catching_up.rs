@@ -42,7 +42,7 @@ impl RegionState {
     }
 
     /// Returns whether the identities here contain every change in the copy with this record. A
-    /// higher rank isn't enough: after a promotion, that Region has yet to set its own changes aside.
+    /// higher rank isn't enough: after a promotion, that Region has yet to set its changes aside.
     #[must_use]
     pub fn has_identities_of(&self, record: &Record) -> bool {
         let lacks_changes =
@@ -50,7 +50,7 @@ impl RegionState {
         !self.is_replaced_by(record) && !lacks_changes
     }
 
-    /// Returns whether this Region was restored, and must not serve before `region` has admitted it.
+    /// Returns whether this Region was restored, and must not serve until `region` admits it.
     #[must_use]
     pub fn is_held_for(&self, region: &Region) -> bool {
         self.tables.restore_hold.is_some() && self.awaits(region)

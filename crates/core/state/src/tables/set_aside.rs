@@ -1,6 +1,6 @@
 //! Set-aside rows, and the identities as they would be with those rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
@@ -28,7 +28,7 @@ pub(crate) struct SetAsideTable {
     by_account: OrdMap<AccountId, OrdMap<Origin, OrdSet<SetAsideId>>>,
     by_row: OrdSet<(IdentityRowId, SetAsideId)>,
     bytes: usize,
-    /// Built when a request needs them. No rule reads them.
+    /// Built when a request or an edit needs them.
     overlays: Arc<OnceLock<Overlays>>,
 }
 
@@ -118,15 +118,13 @@ impl SetAsideTable {
         self.rows.keys().map(|id| u64::from_be_bytes(id.0)).fold(0, u64::wrapping_add)
     }
 
-    /// Returns one table for each origin that has rows of this account.
-    fn overlays(&self, account: AccountId, current: &IdentityTable) -> Vec<&IdentityTable> {
-        let Some(origins) = self.by_account.get(&account) else { return Vec::new() };
+    /// Returns the identities with the rows of `origin`, which must have some, laid over them.
+    fn overlay(&self, origin: &Origin, current: &IdentityTable) -> &IdentityTable {
         let overlays = self.overlays.get_or_init(|| {
             let all = self.by_account.values().flat_map(OrdMap::keys);
             all.map(|origin| (origin.clone(), OnceLock::new())).collect()
         });
-        let built = |origin| overlays[origin].get_or_init(|| self.laid_over(current, origin));
-        origins.keys().map(built).collect()
+        overlays[origin].get_or_init(|| self.laid_over(current, origin))
     }
 
     /// Of two versions of a row, the one from the later copy ends up on top.
@@ -193,14 +191,34 @@ impl RegionState {
     /// affects the account. Each of them has to allow a request too. Usually there are none.
     #[must_use]
     pub fn with_set_aside_rows(&self, account: AccountId) -> Vec<Self> {
-        let overlays = self.tables.set_aside.overlays(account, self.identities());
-        let with_overlay = |identities: &IdentityTable| {
-            let mut state = self.clone();
-            state.tables.identities = identities.clone();
-            state.tables.set_aside = SetAsideTable::default();
-            state
-        };
-        overlays.into_iter().map(with_overlay).collect()
+        let origins = self.tables.set_aside.by_account.get(&account);
+        origins.into_iter().flat_map(OrdMap::keys).map(|origin| self.with_rows_of(origin)).collect()
+    }
+
+    /// Returns this state with the set-aside rows of one discarded history laid over it.
+    pub(crate) fn with_rows_of(&self, origin: &Origin) -> Self {
+        let mut state = self.clone();
+        state.tables.identities = self.tables.set_aside.overlay(origin, self.identities()).clone();
+        state.tables.set_aside = SetAsideTable::default();
+        state
+    }
+
+    /// Returns the set-aside rows whose current version may have a change from after the failover,
+    /// which putting them back would undo. The Region that discarded a row can't rule that out.
+    #[must_use]
+    pub fn set_aside_rows_changed_since(&self) -> BTreeSet<SetAsideId> {
+        let table = &self.tables.set_aside;
+        let mut changed = BTreeSet::new();
+        for entry in self.identity_journal() {
+            let is_later = |id: &SetAsideId| table.rows[id].listing.origin.precedes(&entry.rank);
+            changed.extend(table.versions_of(&entry.id).into_iter().filter(is_later));
+        }
+        // The entries that the journal has dropped may have named any row.
+        if let Some(oldest) = self.identity_journal().next().filter(|entry| entry.number > 1) {
+            let unknown = self.set_aside().filter(|row| row.listing.origin.precedes(&oldest.rank));
+            changed.extend(unknown.map(|row| row.id));
+        }
+        changed
     }
 
     /// Returns the current version of a set-aside row.

@@ -48,5 +48,6 @@ mod resync;
 mod rotation;
 mod safeguards;
 mod set_aside;
+mod set_aside_edits;
 mod signed_promotions;
 mod world;

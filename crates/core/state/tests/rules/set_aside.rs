@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use meridian_model::{EntityKind, ErrorCode, Partition};
 use meridian_state::records::identities::{AccessKeyStatus, UserRecord};
-use meridian_state::records::identity_changes::{
-    IdentityChange, Membership, NewRole, OidcProviderUpdate,
-};
+use meridian_state::records::identity_changes::{IdentityChange, Membership, NewRole};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::Record;
 use meridian_state::records::plans::{OwnerChange, Plan, PlanChange, Terms};
@@ -22,7 +20,7 @@ use crate::identity_world::*;
 use crate::world::carried;
 
 /// Alice has access key 1, and her account has the group "admins".
-fn cluster() -> World {
+pub(crate) fn cluster() -> World {
     let mut world = World::new();
     for change in
         [create_user("alice"), create_access_key(Some("alice"), 1), create_group("admins")]
@@ -35,7 +33,14 @@ fn cluster() -> World {
 
 /// Promotes eu-west-1, makes changes in both homes, and reconnects them.
 fn fork(old: Vec<IdentityChange>, new: Vec<IdentityChange>) -> World {
-    let mut world = cluster();
+    fork_of(cluster(), old, new)
+}
+
+pub(crate) fn fork_of(
+    mut world: World,
+    old: Vec<IdentityChange>,
+    new: Vec<IdentityChange>,
+) -> World {
     world.at(EU).run(Op::MoveIdentityHome { to: region(EU) }).expect("promoted");
     world.deliver(EU, SOUTH);
     for (at, changes) in [(US, old), (EU, new)] {
@@ -51,12 +56,12 @@ fn ids(state: &RegionState) -> Vec<SetAsideId> {
     state.set_aside().map(|row| row.id).collect()
 }
 
-fn id_of(world: &World, name: &str) -> SetAsideId {
+pub(crate) fn id_of(world: &World, name: &str) -> SetAsideId {
     let state = world.state(EU);
     state.set_aside().find(|row| state.name_of_set_aside(row).ends_with(name)).expect(name).id
 }
 
-fn assert_listed_everywhere(world: &World, count: usize) {
+pub(crate) fn assert_listed_everywhere(world: &World, count: usize) {
     assert_eq!(ids(world.state(EU)).len(), count);
     assert_eq!(ids(world.state(US)), ids(world.state(EU)));
     assert_eq!(ids(world.state(SOUTH)), ids(world.state(EU)));
@@ -72,12 +77,12 @@ fn dismiss(ids: &[SetAsideId]) -> IdentityChange {
     IdentityChange::DecideSetAside(SetAsideChoice { dismiss, ..SetAsideChoice::default() })
 }
 
-fn inline(document: &str) -> IdentityChange {
+pub(crate) fn inline(document: &str) -> IdentityChange {
     let entity = entity(EntityKind::User, "alice");
     IdentityChange::PutInlinePolicy { entity, policy: name("p"), document: document.into() }
 }
 
-fn join_admins() -> IdentityChange {
+pub(crate) fn join_admins() -> IdentityChange {
     let (user, group) = (name("alice"), name("admins"));
     IdentityChange::AddUserToGroup(Membership { account: account(), user, group })
 }
@@ -161,7 +166,7 @@ fn messages_merge_in_any_order_and_a_decided_row_never_returns() {
     let stale = everything_in(world.state(US));
     let (key, role) = (id_of(&world, access_key_id(1).as_str()), id_of(&world, "reader"));
     world.at(EU).done(dismiss(&[key]));
-    world.at(EU).done(inline("an edit is a decision"));
+    world.at(EU).done(inline("overwrites the set-aside policy"));
     world.settle();
     assert_listed_everywhere(&world, 1);
     for message in stale.into_iter().chain(everything_in(world.state(EU))).rev() {
@@ -355,32 +360,6 @@ fn with_signed_promotions_only_the_home_can_announce_a_decision() {
 }
 
 #[test]
-fn new_thumbprints_and_unused_policy_versions_decide_nothing() {
-    let url = || "login.example.com".to_owned();
-    let mut world = cluster();
-    for change in [create_policy("one"), create_provider(&url())] {
-        world.at(US).done(change);
-    }
-    world.settle();
-    world.at(EU).run(Op::MoveIdentityHome { to: region(EU) }).expect("promoted");
-    world.at(US).done(new_version("one", true));
-    world.at(US).done(IdentityChange::DeleteOidcProvider { account: account(), url: url() });
-    world.settle();
-    assert_listed_everywhere(&world, 3);
-
-    let update = OidcProviderUpdate::Thumbprints(vec!["a".repeat(40)]);
-    for change in [
-        IdentityChange::UpdateOidcProvider { account: account(), url: url(), update },
-        new_version("one", false),
-        IdentityChange::DeletePolicyVersion { account: account(), policy: name("one"), version: 2 },
-    ] {
-        world.at(EU).done(change);
-        world.settle();
-        assert_listed_everywhere(&world, 3);
-    }
-}
-
-#[test]
 fn a_region_that_has_the_change_of_a_decision_has_the_decision() {
     let mut world = fork(vec![deactivate()], Vec::new());
     world.at(SOUTH).run(Op::RequireSignedPromotions(true)).unwrap();
@@ -393,7 +372,7 @@ fn a_region_that_has_the_change_of_a_decision_has_the_decision() {
     assert_eq!(ids(world.state(SOUTH)), []);
 }
 
-/// Makes changes in the owner that its standby never gets, and gives the standby a takeover's record.
+/// Makes changes in the owner that its standby never gets, and lets the standby take over.
 fn take_over_after(changes: Vec<IdentityChange>) -> World {
     let mut world = cluster();
     let terms = Terms::ring(&ALL.map(region), None, 15).remove(0);

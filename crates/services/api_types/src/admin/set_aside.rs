@@ -57,6 +57,8 @@ pub struct SetAsideChange {
     pub made_in: Region,
     /// When it was set aside, in milliseconds since 1970.
     pub at_ms: u64,
+    /// Whether putting it back may undo a later change. Only the identity home sets this.
+    pub may_undo: bool,
     /// The current version; `None` if the identity doesn't exist.
     pub current: Option<Properties>,
     /// The set-aside version; `None` if the change deleted the identity.
@@ -76,13 +78,19 @@ pub struct Difference<'a> {
 
 impl SetAsideChange {
     /// Returns what the change did, in one word.
-    #[must_use]
-    pub const fn verb(&self) -> &'static str {
+    const fn verb(&self) -> &'static str {
         match (&self.current, &self.set_aside) {
             (_, None) => "deleted",
             (None, Some(_)) => "created",
             (Some(_), Some(_)) => "changed",
         }
+    }
+
+    /// Returns what the change did and where, and whether the identity has changed since.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let conflict = if self.may_undo { "; putting it back may undo a later change" } else { "" };
+        format!("{} in {}{conflict}", self.verb(), self.made_in)
     }
 
     /// Returns the properties in which the two versions differ.

@@ -17,7 +17,7 @@ use crate::iam::changes::unique_id;
 use crate::node::FirstAdministrator;
 
 impl Iam {
-    /// Returns the first administrator if this is the home Region, and the account never had a user.
+    /// Returns the first administrator if this is the home, and the account never had a user.
     pub(crate) fn due_administrator(&self) -> Option<&FirstAdministrator> {
         let first = self.node.first_administrator()?;
         let state = self.node.state();

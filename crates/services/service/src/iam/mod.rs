@@ -33,7 +33,6 @@ mod linked_services;
 mod managed_policies;
 mod names;
 mod oidc_providers;
-mod own_identity;
 mod reads;
 mod request_conditions;
 mod response_members;
@@ -294,7 +293,6 @@ impl Iam {
             }
         };
         let op = Op::Identity(Box::new(plan.change));
-        own_identity::require_no_decision(&authority.state, &context.caller, &op, self.node.now())?;
         let committed = self.node.commit_for(&context.caller, context.caller.account, op).await?;
         Ok(((plan.reply)(&self.node.state(), &committed.result), committed.log_index))
     }

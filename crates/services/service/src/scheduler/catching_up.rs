@@ -201,7 +201,7 @@ impl Scheduler {
             let lacks_only_identities = newest
                 .is_some_and(|backlog| has_access_messages(&self.node.state(), region, &backlog));
             if lacks_only_identities && self.node.is_leader() && Instant::now() >= inquire_at {
-                // The answer makes this Region fetch the newer copy. After a failure, it asks again.
+                // The answer makes this Region fetch the newer copy. If that fails, it asks again.
                 let _ = self.node.commit(Op::AskForIdentityReports).await;
                 inquire_at = Instant::now() + started.elapsed();
             }

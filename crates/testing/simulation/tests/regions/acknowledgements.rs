@@ -59,7 +59,7 @@ impl World {
     pub(crate) fn commit_shared(&mut self, at: usize, op: Op) -> bool {
         let state = &self.groups[at];
         let Some(role) = state.shared_role(&op) else { return self.commit(at, op) };
-        let is_revocation = matches!(&op, Op::Identity(it) if matches!(**it, IdentityChange::DeleteAccessKey { .. }));
+        let is_revocation = deletes_access_key(&op);
         let ticket = if is_revocation { state.revocation_ticket() } else { state.ticket(role) };
         let release = |moved: Move| {
             let offers = state.plan_to_release(role, moved.recipient())?.offers;
@@ -242,4 +242,9 @@ impl World {
             }
         }
     }
+}
+
+fn deletes_access_key(op: &Op) -> bool {
+    let Op::Identity(change) = op else { return false };
+    matches!(**change, IdentityChange::DeleteAccessKey { .. })
 }

@@ -9,9 +9,8 @@
 //! access away. Both demands end in these cases:
 //!
 //! 1. An operator dismisses a set-aside row that has the change.
-//! 2. Such a row is edited or put back, and the Region's copy contains that command. A decision
-//!    leaves no fact in the rows, so this is the one question that the ledger answers by rank. A
-//!    new tag is no such edit.
+//! 2. A version of that row is put back, and the Region's copy contains that command. A decision
+//!    leaves no fact in the rows, so this is the one question that the ledger answers by rank.
 //! 3. The user, role or access key is deleted.
 //! 4. After a restore or removal, no running Region lists the change.
 
@@ -25,7 +24,7 @@ use meridian_state::records::set_aside::{SetAsideChoice, SetAsideRow};
 use crate::facts::{Event, Fact, Row, facts_of, facts_of_set_aside, row_of};
 use crate::users::account;
 
-/// What a user's or an operator's command has done to the rows that were set aside in its Region.
+/// What an operator's command has done to the rows that were set aside in its Region.
 #[derive(Default)]
 pub(crate) struct Choice {
     dismissed: Vec<Fact>,
@@ -38,15 +37,15 @@ impl Choice {
     pub(crate) fn add(
         &mut self,
         listed: &SetAsideRow,
-        named: Option<&SetAsideChoice>,
+        named: &SetAsideChoice,
         written: &[IdentityRowId],
     ) {
-        if named.is_some_and(|named| named.dismiss.contains(&listed.id)) {
+        if named.dismiss.contains(&listed.id) {
             self.dismissed.extend(facts_of_set_aside(listed));
         } else if written.contains(&listed.listing.row) {
             self.replaced.extend(facts_of_set_aside(listed));
         }
-        if named.is_some_and(|named| named.put_back.contains(&listed.id)) {
+        if named.put_back.contains(&listed.id) {
             self.put_back.extend(row_of(&listed.listing.row));
         }
     }

@@ -250,7 +250,7 @@ impl World {
         has_begun
     }
 
-    /// Returns the standby if it may have taken over, and `at` can't acknowledge changes without it.
+    /// Returns the standby if it may have taken over, and `at` needs it to acknowledge changes.
     pub(crate) fn lost_standby(&self, at: usize, reachable: &[usize]) -> Option<Region> {
         let own = self.groups[at].active_plan()?;
         let standby = &own.plan.terms.standby;

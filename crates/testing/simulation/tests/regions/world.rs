@@ -283,8 +283,8 @@ impl World {
         let key_change = Change::of(&command.op, state);
         let had_record = state.identity_record().is_some();
         let is_own_change = changes_identities(&command.op);
-        let may_decide = is_own_change && !is_tag(&command.op);
-        let set_aside: Vec<_> = state.set_aside().filter(|_| may_decide).cloned().collect();
+        let named = named_rows(&command.op);
+        let set_aside: Vec<_> = state.set_aside().filter(|_| named.is_some()).cloned().collect();
 
         let mut concerns_keys = false;
         let mut written = Vec::new();
@@ -300,8 +300,8 @@ impl World {
         let has_listed = identity_loss != last_identity_loss(state);
         if is_done && is_own_change {
             let mut choice = Choice::default();
-            for listed in &set_aside {
-                choice.add(listed, named_rows(&command.op), &written);
+            if let Some(named) = named {
+                set_aside.iter().for_each(|listed| choice.add(listed, named, &written));
             }
             self.ledger.change(at, state, &choice);
         } else if has_listed || identity_changes != state.identities().changes() {
@@ -415,10 +415,6 @@ fn written_identity(change: &rows::Change) -> Option<IdentityRowId> {
         rows::Change::Delete(RowId::Identity(id)) => Some(id.clone()),
         rows::Change::Put(_) | rows::Change::Delete(_) => None,
     }
-}
-
-fn is_tag(op: &Op) -> bool {
-    matches!(op, Op::Identity(change) if matches!(**change, IdentityChange::Tag { .. }))
 }
 
 fn named_rows(op: &Op) -> Option<&SetAsideChoice> {

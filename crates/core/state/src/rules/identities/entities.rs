@@ -223,7 +223,7 @@ pub(super) fn delete_service_linked_role(
 pub(super) fn add_to_group(draft: &mut Draft<'_>, membership: &Membership) -> Outcome {
     let (group, user) = both(draft, membership)?;
     if user.groups.contains(&group.id) {
-        return Ok(CommandResult::Nothing);
+        return keep_groups(draft, user);
     }
     if user.groups.len() >= GROUPS_PER_USER {
         return Err(refusals::quota("GroupsPerUser", GROUPS_PER_USER));
@@ -236,11 +236,20 @@ pub(super) fn add_to_group(draft: &mut Draft<'_>, membership: &Membership) -> Ou
 pub(super) fn remove_from_group(draft: &mut Draft<'_>, membership: &Membership) -> Outcome {
     let (group, user) = both(draft, membership)?;
     if !user.groups.contains(&group.id) {
-        return Ok(CommandResult::Nothing);
+        return keep_groups(draft, user);
     }
     let mut row = UserRecord::clone(user);
     row.groups.remove(&group.id);
     draft.put_identity(IdentityRow::User(Arc::new(row)))
+}
+
+/// A call that changes nothing here may still reverse a set-aside change, so it counts as an edit.
+fn keep_groups(draft: &mut Draft<'_>, user: &UserRecord) -> Outcome {
+    let id = IdentityRowId::User(user.id.clone());
+    if draft.state.set_aside_table().versions_of(&id).is_empty() {
+        return Ok(CommandResult::Nothing);
+    }
+    draft.put_identity(IdentityRow::User(Arc::new(user.clone())))
 }
 
 fn both<'a>(

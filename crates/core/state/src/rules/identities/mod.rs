@@ -43,8 +43,6 @@ pub mod session_keys;
 pub(crate) mod set_aside;
 mod timeline;
 
-use std::collections::BTreeSet;
-
 use meridian_model::{EntityKind, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
@@ -69,9 +67,9 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     let record = former.changed(draft.now);
     sending::begin_change(draft, former, &record);
     let result = change_rows(draft, change)?;
-    let ids: BTreeSet<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
+    let ids = draft.written_identities().into_keys();
     // Decisions are part of the transfer, so that no Region has the change without them.
-    set_aside::decision::note(draft, change, &ids, &record.rank);
+    set_aside::decision::note(draft, change, &record.rank);
     sending::end_change(draft);
     journal::append(draft, ids, &record.rank);
     timeline::append(draft, &record.rank);
@@ -112,14 +110,6 @@ const fn is_revocation(change: &IdentityChange) -> bool {
             })
             | IdentityChange::ReplaceSessionKeys(_)
     )
-}
-
-fn changed_identity(change: &Change) -> Option<IdentityRowId> {
-    match change {
-        Change::Put(Row::Identity(row)) => Some(row.id()),
-        Change::Delete(RowId::Identity(id)) => Some(id.clone()),
-        Change::Put(_) | Change::Delete(_) => None,
-    }
 }
 
 fn change_rows(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
@@ -225,6 +215,16 @@ fn change_rows(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
 const ROW_LEN_MAX: usize = 60 * 1024;
 
 impl Draft<'_> {
+    /// Returns the rows that this draft stores or deletes.
+    fn written_identities(&self) -> journal::NewRows {
+        let written = self.changes.iter().filter_map(|change| match change {
+            Change::Put(Row::Identity(row)) => Some((row.id(), Some(row.clone()))),
+            Change::Delete(RowId::Identity(id)) => Some((id.clone(), None)),
+            Change::Put(_) | Change::Delete(_) => None,
+        });
+        written.collect()
+    }
+
     /// Stores a row, sends it to the other Regions, and returns it as the result of the command.
     fn put_identity(&mut self, row: IdentityRow) -> Result<CommandResult, ServiceError> {
         let stored = Row::Identity(row.clone());

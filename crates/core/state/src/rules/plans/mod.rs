@@ -8,8 +8,8 @@
 //! | `witness` | decisions |
 //! | `mandates` | takeovers in clusters that require signatures |
 //!
-//! Always true: a takeover contains every change that the owner has acknowledged, unless an operator
-//! has forced a promotion. No rule depends on time. The module `failover` of the crate
+//! Always true: a takeover contains every change that the owner has acknowledged, unless an
+//! operator has forced a promotion. No rule depends on time. The module `failover` of the crate
 //! `meridian-protocol-model` specifies this; "model:" names the action there.
 
 pub(crate) mod mandates;

@@ -66,7 +66,7 @@ impl SetAside {
 
     pub(super) fn action(&self, context: &RequestContext) -> Action {
         let changes = self.changes().iter().map(|change| {
-            let what = format!("{} in {}, {}", change.verb(), change.made_in, change.id);
+            let what = format!("{}, {}", change.id, change.summary());
             [change.id.clone(), change.identity.clone(), what]
         });
         let decisions = [
@@ -91,7 +91,7 @@ fn rows_of(change: &SetAsideChange) -> Markup {
         tr data-key=(change.id) {
             td { code { (change.id) } }
             td.wrap { (change.identity) }
-            td colspan="3" { span.muted { (change.verb()) " in " (change.made_in) } }
+            td colspan="3" { span.muted { (change.summary()) } }
         }
         @for difference in change.differences() {
             tr {

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use meridian_model::{AccountId, EntityName, ErrorCode, PolicyArn, ServiceError, UniqueId};
 
-use super::note_decisions;
+use super::{edits, note_decisions};
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::{ACCESS_KEYS_PER_USER, VERSIONS_PER_POLICY};
 use crate::records::accounts::FULL_ACCESS;
 use crate::records::identities::{AccessKeyRecord, ManagedPolicyRecord, Policies};
-use crate::records::identity_changes::{IdentityChange, OidcProviderUpdate};
+use crate::records::identity_changes::IdentityChange;
 use crate::records::ownership::Rank;
 use crate::records::rows::{IdentityRow, IdentityRowId};
 use crate::records::set_aside::{SetAsideChoice, SetAsideId, SetAsideRow};
@@ -21,76 +21,22 @@ use crate::tables::identities::{IdentityTable, Kind};
 use crate::tables::region_state::RegionState;
 use crate::tables::storage::Table;
 
-/// Notes the decisions in a change that has written `changed`. Whoever edits the permissions in a
-/// listed row has decided about all its versions.
+/// Notes the decisions in the change that `draft` has just made.
 pub(in crate::rules::identities) fn note(
     draft: &mut Draft<'_>,
     change: &IdentityChange,
-    changed: &BTreeSet<IdentityRowId>,
     rank: &Rank,
 ) {
-    if is_incidental(change) {
-        return;
-    }
-    let table = draft.state.set_aside_table();
-    let mut ids: Vec<SetAsideId> = changed.iter().flat_map(|row| table.versions_of(row)).collect();
+    let written = draft.written_identities();
+    let mut ids = Vec::new();
     if let IdentityChange::DecideSetAside(choice) = change {
+        let table = draft.state.set_aside_table();
+        ids.extend(written.keys().flat_map(|row| table.versions_of(row)));
         ids.extend(choice.put_back.iter().chain(&choice.dismiss));
+    } else {
+        ids = edits::settled_versions(draft, change, &written);
     }
     note_decisions(draft, rank, ids.into_iter(), None);
-}
-
-/// Returns whether a change says nothing about who has access. Scripts and users with few
-/// permissions make such edits, so they must not lift a restriction.
-const fn is_incidental(change: &IdentityChange) -> bool {
-    match change {
-        IdentityChange::CreatePolicyVersion { set_as_default, .. } => !*set_as_default,
-        IdentityChange::UpdateOidcProvider { update, .. } => match update {
-            OidcProviderUpdate::Thumbprints(_) => true,
-            OidcProviderUpdate::AddClientId(_) | OidcProviderUpdate::RemoveClientId(_) => false,
-        },
-
-        IdentityChange::Tag { .. }
-        | IdentityChange::Untag { .. }
-        | IdentityChange::UpdateRole { .. }
-        | IdentityChange::UpdateEntity { .. }
-        | IdentityChange::DeletePolicyVersion { .. } => true,
-
-        IdentityChange::SetRegions { .. }
-        | IdentityChange::AddSessionKey(_)
-        | IdentityChange::ReplaceSessionKeys(_)
-        | IdentityChange::Account(_)
-        | IdentityChange::DecideSetAside(_)
-        | IdentityChange::CreateAdministrator { .. }
-        | IdentityChange::CreateUser(_)
-        | IdentityChange::CreateGroup(_)
-        | IdentityChange::CreateRole(_)
-        | IdentityChange::DeleteEntity(_)
-        | IdentityChange::DeleteServiceLinkedRole { .. }
-        | IdentityChange::AddUserToGroup(_)
-        | IdentityChange::RemoveUserFromGroup(_)
-        | IdentityChange::UpdateAssumeRolePolicy { .. }
-        | IdentityChange::PutInlinePolicy { .. }
-        | IdentityChange::DeleteInlinePolicy { .. }
-        | IdentityChange::AttachPolicy { .. }
-        | IdentityChange::AttachUnknownPolicy { .. }
-        | IdentityChange::DetachPolicy { .. }
-        | IdentityChange::SetBoundary { .. }
-        | IdentityChange::CreatePolicy(_)
-        | IdentityChange::DeletePolicy { .. }
-        | IdentityChange::SetDefaultPolicyVersion { .. }
-        | IdentityChange::CreateAccessKey(_)
-        | IdentityChange::UpdateAccessKey { .. }
-        | IdentityChange::DeleteAccessKey { .. }
-        | IdentityChange::CreateInstanceProfile(_)
-        | IdentityChange::DeleteInstanceProfile { .. }
-        | IdentityChange::AddRoleToInstanceProfile { .. }
-        | IdentityChange::RemoveRoleFromInstanceProfile { .. }
-        | IdentityChange::CreateAccountAlias { .. }
-        | IdentityChange::DeleteAccountAlias { .. }
-        | IdentityChange::CreateOidcProvider(_)
-        | IdentityChange::DeleteOidcProvider { .. } => false,
-    }
 }
 
 /// Writes the rows that are put back.
@@ -163,7 +109,7 @@ fn identities_after(
 }
 
 /// Keeps the parts of the current row that no change can set.
-fn merged(version: &IdentityRow, current: Option<IdentityRow>) -> IdentityRow {
+pub(super) fn merged(version: &IdentityRow, current: Option<IdentityRow>) -> IdentityRow {
     match (version, current) {
         // The operator can't see a secret, so another Region must not be able to swap one.
         (IdentityRow::AccessKey(key), Some(IdentityRow::AccessKey(current))) => {

@@ -6,6 +6,7 @@
 //! | `listing` | which rows a Region keeps when its copy is replaced |
 //! | `takeover` | changes that needn't be kept, because nobody was told that they had succeeded |
 //! | `decision` | putting rows back, and dismissing them |
+//! | `edits` | ordinary changes that leave nothing to decide |
 //!
 //! This module spreads rows and decisions. As with revocations, a Region passes on what is new to
 //! it, and sends everything with a copy. Digests repair the rest, for example after an upgrade.
@@ -14,6 +15,7 @@
 //! Region may list one. A Region whose copy contains a decision's change knows that decision.
 
 pub(super) mod decision;
+mod edits;
 pub(super) mod listing;
 mod takeover;
 

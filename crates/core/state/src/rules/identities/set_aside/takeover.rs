@@ -14,8 +14,8 @@ use crate::rules::identities::journal::NewRows;
 use crate::tables::identities::IdentityTable;
 use crate::tables::region_state::RegionState;
 
-/// Returns whether the term here was ended by its owner's standby. In version 0.4.0, a promotion can
-/// raise the generation by one too, so a Region that doesn't know the plan assumes a promotion.
+/// Returns whether the term here was ended by its owner's standby. In version 0.4.0, a promotion
+/// can raise the generation by one too, so a Region that doesn't know the plan assumes a promotion.
 pub(super) fn has_replaced_own_copy(state: &RegionState, new: &Record) -> bool {
     let Some(own) = state.identity_record() else { return false };
     let ranks = new.history.iter().chain([&new.rank]);
