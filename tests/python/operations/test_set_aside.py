@@ -112,9 +112,6 @@ def test_access_that_the_old_home_took_away_stays_away(tmp_path):
         new_home.put_user_policy(UserName="denied", PolicyName="deny", PolicyDocument=later)
         assert access(eu) == {"untouched", "denied"}
 
-        # Putting "detached" back would remove its later Deny.
-        eu.command("region", "set-aside", "--put-back=all", "--yes", fails=id_of(eu, "detached"))
-        assert len(set_aside(eu)) == 5
         choice = ["region", "set-aside", "--put-back=all", f"--dismiss={id_of(eu, 'detached')}"]
         eu.command(*choice, fails="Add --yes")
         us.command(*choice, "--yes", fails="which is the identity home")
@@ -167,6 +164,26 @@ def test_a_user_does_not_get_access_back_by_editing_itself(tmp_path):
         assert is_allowed(lambda: ann.tag_user(UserName="ann", Tags=tags))
         assert is_allowed(lambda: ann.delete_user_policy(UserName="ann", PolicyName="edits"))
         assert not is_allowed(eu.client("kms", key).list_keys)
+
+
+def test_putting_everything_back_undoes_no_later_revocation(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        iam, new_home = us.client("iam"), eu.client("iam")
+        keys = {name: new_administrator(iam, name) for name in ("early", "late")}
+
+        def detach(name):
+            new_home.detach_user_policy(UserName=name, PolicyArn=ADMINISTRATOR)
+
+        with cut_off(us, eu, after_promotion=lambda: eventually(lambda: detach("early"))):
+            for name in keys:
+                iam.tag_user(UserName=name, Tags=[{"Key": "team", "Value": "keys"}])
+        detach("late")
+
+        choice = ["region", "set-aside", "--put-back=all", "--yes"]
+        eu.command(*choice, fails=id_of(eu, "early"))
+        eu.command(*choice, f"--dismiss={id_of(eu, 'early')}")
+        assert new_home.list_user_tags(UserName="late")["Tags"]
+        assert not any(is_allowed(eu.client("kms", key).list_keys) for key in keys.values())
 
 
 def test_changes_in_two_accounts_refuse_a_request_together(tmp_path):

@@ -2,7 +2,7 @@
 
 import contextlib
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from local_cluster import is_ready_at
 from own_deployment import Json
@@ -15,7 +15,9 @@ def set_aside(region: OwnRegion) -> list[Json]:
 
 
 @contextlib.contextmanager
-def cut_off(home: OwnRegion, other: OwnRegion) -> Iterator[None]:
+def cut_off(
+    home: OwnRegion, other: OwnRegion, after_promotion: Callable[[], object] = lambda: None
+) -> Iterator[None]:
     """The block changes the home alone. Then `other` is promoted, and the two reconnect."""
     home.await_links()
     other.kill(1)
@@ -23,6 +25,7 @@ def cut_off(home: OwnRegion, other: OwnRegion) -> Iterator[None]:
     home.kill(1)
     other.start(1)
     other.command("region", "promote", f"--region={other.region}", "--identities", "--yes")
+    after_promotion()
     home.spawn(1)  # `start` would sign in, perhaps with an access key that the block has deleted
     wait_until(lambda: is_ready_at("127.0.9.1", home.port), "the old home")
     wait_until(lambda: home.status()["identityHome"] == other.region, "the new home")

@@ -59,15 +59,6 @@ pub struct Origin {
     pub home: Region,
 }
 
-impl Origin {
-    /// Returns whether the change with this rank was made in a later term.
-    pub(crate) fn precedes(&self, rank: &Rank) -> bool {
-        let term = &rank.term;
-        (self.generation, self.number, &self.home)
-            < (term.generation, term.number, &term.owner.region)
-    }
-}
-
 /// Everything about a set-aside row except its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
@@ -81,12 +72,38 @@ pub struct Listing {
     pub account: AccountId,
     /// The row's ID among the identities.
     pub row: IdentityRowId,
+    /// Present if the identity home has made a later edit to this version too.
+    pub revision: Option<Revision>,
+}
+
+/// The latest edit that the identity home has made to a set-aside version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Revision {
+    /// The edit's rank. It gives the version a new ID even if an earlier one had the same content.
+    pub rank: Rank,
+    /// Whether the current row may have an edit from after the failover that this version lacks.
+    pub lacks_an_edit: bool,
 }
 
 impl Listing {
+    /// Returns whether the change with this rank came after all those in the set-aside version.
+    pub(crate) fn precedes(&self, rank: &Rank) -> bool {
+        if let Some(revision) = &self.revision {
+            return revision.rank < *rank;
+        }
+        let Origin { generation, number, home } = &self.origin;
+        let term = &rank.term;
+        (*generation, *number, home) < (term.generation, term.number, &term.owner.region)
+    }
+
+    /// Sorts the versions of one row from one origin, oldest first.
+    pub(crate) fn order(&self) -> (u64, Option<Revision>) {
+        (self.position, self.revision.clone())
+    }
+
     /// `content` has no secret, because each Region seals that differently.
     fn id_with(&self, content: Option<&IdentityMessage>) -> SetAsideId {
-        let hash = hash_of(&(&self.origin, self.account, &self.row, content));
+        let hash = hash_of(&(&self.origin, self.account, &self.row, &self.revision, content));
         SetAsideId(std::array::from_fn(|index| hash[index]))
     }
 }

@@ -1,6 +1,6 @@
 //! Set-aside rows, and the identities as they would be with those rows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
@@ -102,10 +102,21 @@ impl SetAsideTable {
         self.bytes
     }
 
-    /// Returns the number of the account's origins, not counting `origin`.
-    pub(crate) fn other_origins(&self, account: AccountId, origin: &Origin) -> usize {
-        let origins = self.by_account.get(&account).into_iter().flat_map(OrdMap::keys);
-        origins.filter(|other| *other != origin).count()
+    /// Returns the discarded histories that have rows of this account.
+    pub(crate) fn origins(&self, account: AccountId) -> impl Iterator<Item = &Origin> {
+        self.by_account.get(&account).into_iter().flat_map(OrdMap::keys)
+    }
+
+    /// Returns the versions of one row in one discarded history, oldest first.
+    pub(crate) fn versions_from(
+        &self,
+        origin: &Origin,
+        row: &IdentityRowId,
+    ) -> Vec<Arc<SetAsideRow>> {
+        let all = self.versions_of(row).into_iter().filter_map(|id| self.get(&id));
+        let mut versions: Vec<_> = all.filter(|row| row.listing.origin == *origin).collect();
+        versions.sort_by_key(|row| row.listing.order());
+        versions
     }
 
     /// Returns the set-aside versions of one row.
@@ -131,7 +142,7 @@ impl SetAsideTable {
     fn laid_over(&self, current: &IdentityTable, origin: &Origin) -> IdentityTable {
         let ids = self.by_account.values().filter_map(|origins| origins.get(origin)).flatten();
         let mut rows: Vec<_> = ids.filter_map(|id| self.rows.get(id)).collect();
-        rows.sort_by_key(|row| row.listing.position);
+        rows.sort_by_cached_key(|row| row.listing.order());
         let mut table = current.clone();
         for row in rows {
             // Policies are attached by name, so a namesake would hide the discarded one.
@@ -191,8 +202,7 @@ impl RegionState {
     /// affects the account. Each of them has to allow a request too. Usually there are none.
     #[must_use]
     pub fn with_set_aside_rows(&self, account: AccountId) -> Vec<Self> {
-        let origins = self.tables.set_aside.by_account.get(&account);
-        origins.into_iter().flat_map(OrdMap::keys).map(|origin| self.with_rows_of(origin)).collect()
+        self.tables.set_aside.origins(account).map(|origin| self.with_rows_of(origin)).collect()
     }
 
     /// Returns this state with the set-aside rows of one discarded history laid over it.
@@ -203,22 +213,16 @@ impl RegionState {
         state
     }
 
-    /// Returns the set-aside rows whose current version may have a change from after the failover,
-    /// which putting them back would undo. The Region that discarded a row can't rule that out.
+    /// Returns whether the current row may have an edit from after the failover that putting this
+    /// version back would undo. The Region that discarded the version can't rule that out.
     #[must_use]
-    pub fn set_aside_rows_changed_since(&self) -> BTreeSet<SetAsideId> {
-        let table = &self.tables.set_aside;
-        let mut changed = BTreeSet::new();
-        for entry in self.identity_journal() {
-            let is_later = |id: &SetAsideId| table.rows[id].listing.origin.precedes(&entry.rank);
-            changed.extend(table.versions_of(&entry.id).into_iter().filter(is_later));
-        }
+    pub fn may_undo_an_edit(&self, row: &SetAsideRow) -> bool {
+        let listing = &row.listing;
         // The entries that the journal has dropped may have named any row.
-        if let Some(oldest) = self.identity_journal().next().filter(|entry| entry.number > 1) {
-            let unknown = self.set_aside().filter(|row| row.listing.origin.precedes(&oldest.rank));
-            changed.extend(unknown.map(|row| row.id));
-        }
-        changed
+        let oldest = self.identity_journal().next().filter(|entry| entry.number > 1);
+        let of_row = self.identity_journal().filter(|entry| entry.id == listing.row);
+        listing.revision.as_ref().is_some_and(|revision| revision.lacks_an_edit)
+            || oldest.into_iter().chain(of_row).any(|entry| listing.precedes(&entry.rank))
     }
 
     /// Returns the current version of a set-aside row.

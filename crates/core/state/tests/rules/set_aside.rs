@@ -52,11 +52,11 @@ pub(crate) fn fork_of(
     world
 }
 
-fn ids(state: &RegionState) -> Vec<SetAsideId> {
+pub(crate) fn ids(state: &RegionState) -> Vec<SetAsideId> {
     state.set_aside().map(|row| row.id).collect()
 }
 
-pub(crate) fn id_of(world: &World, name: &str) -> SetAsideId {
+fn id_of(world: &World, name: &str) -> SetAsideId {
     let state = world.state(EU);
     state.set_aside().find(|row| state.name_of_set_aside(row).ends_with(name)).expect(name).id
 }
@@ -67,7 +67,7 @@ pub(crate) fn assert_listed_everywhere(world: &World, count: usize) {
     assert_eq!(ids(world.state(SOUTH)), ids(world.state(EU)));
 }
 
-fn put_back(ids: &[SetAsideId]) -> IdentityChange {
+pub(crate) fn put_back(ids: &[SetAsideId]) -> IdentityChange {
     let put_back = ids.iter().copied().collect();
     IdentityChange::DecideSetAside(SetAsideChoice { put_back, ..SetAsideChoice::default() })
 }
@@ -91,7 +91,7 @@ fn status(state: &RegionState, key: u8) -> Option<AccessKeyStatus> {
     state.identities().access_key(access_key_id(key).as_str()).map(|row| row.status)
 }
 
-fn alice(state: &RegionState) -> UserRecord {
+pub(crate) fn alice(state: &RegionState) -> UserRecord {
     UserRecord::clone(state.identities().user(account(), &name("alice")).expect("exists"))
 }
 
@@ -308,7 +308,14 @@ fn a_decision_needs_the_quorum_for_exactly_its_rows() {
 
 fn listing(generation: u32, row: &IdentityRow) -> Listing {
     let origin = Origin { generation, number: 0, home: region(SOUTH) };
-    Listing { origin, position: 0, at: Place::new(US).now(), account: account(), row: row.id() }
+    Listing {
+        origin,
+        position: 0,
+        at: Place::new(US).now(),
+        account: account(),
+        row: row.id(),
+        revision: None,
+    }
 }
 
 #[test]

@@ -1,24 +1,60 @@
 //! Ordinary edits of identities that have a set-aside version.
 
 use meridian_model::EntityKind;
+use meridian_state::records::accounts::{AccountChange, ControlPolicyRecord};
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{IdentityChange, Membership, OidcProviderUpdate};
+use meridian_state::{Op, RegionState};
 
-use crate::identity_regions::{EU, US, World, deactivate};
+use crate::identity_regions::{ALL, EU, US, World, deactivate};
 use crate::identity_world::*;
-use crate::set_aside::{assert_listed_everywhere, cluster, fork_of, id_of, inline, join_admins};
+use crate::set_aside::{
+    alice, assert_listed_everywhere, cluster, fork_of, ids, inline, join_admins, put_back,
+};
 
 const PROVIDER: &str = "login.example.com";
 
 /// Alice is an administrator with the policies "one" and "two". The old home alone makes `changes`.
 fn discarding(changes: Vec<IdentityChange>) -> World {
+    fork_of(equipped(), changes, Vec::new())
+}
+
+fn equipped() -> World {
     let mut world = cluster();
     let rows = [create_policy("one"), create_policy("two"), create_provider(PROVIDER)];
     for change in rows.into_iter().chain([attach("one"), attach("two"), join_admins()]) {
         world.at(US).done(change);
     }
     world.settle();
-    fork_of(world, changes, Vec::new())
+    world
+}
+
+/// Returns what requests in `at` must be allowed by, besides the current rows.
+fn overlay(world: &World, at: &str) -> RegionState {
+    let mut overlays = world.state(at).with_set_aside_rows(account());
+    assert_eq!(overlays.len(), 1);
+    overlays.remove(0)
+}
+
+/// Checks after each edit that the set-aside rows are as they would be without the failover.
+fn assert_like_one_history<T: PartialEq + std::fmt::Debug>(
+    discarded: Vec<IdentityChange>,
+    edits: Vec<IdentityChange>,
+    view: impl Fn(&RegionState) -> T,
+) {
+    let mut unforked = equipped();
+    for change in &discarded {
+        unforked.at(US).done(change.clone());
+    }
+    let mut world = discarding(discarded);
+    for edit in edits {
+        let _may_be_refused = unforked.at(US).run(Op::Identity(Box::new(edit.clone())));
+        world.at(EU).done(edit);
+        world.settle();
+        for at in ALL {
+            assert_eq!(view(&overlay(&world, at)), view(unforked.state(US)), "in {at}");
+        }
+    }
 }
 
 /// Makes each edit in the new home, and checks how many rows are set aside after it.
@@ -56,8 +92,44 @@ fn activate() -> IdentityChange {
 
 #[test]
 fn an_edit_to_another_part_of_a_user_leaves_its_restriction() {
-    let edits = [inline("Deny"), detach("two"), attach("two"), leave_admins(), join_admins()];
-    assert_left_after(discarding(vec![detach("one")]), edits.map(|edit| (edit, 1)).into());
+    let edits = vec![inline("Deny"), detach("two"), attach("two"), leave_admins(), join_admins()];
+    assert_like_one_history(vec![detach("one")], edits, alice);
+}
+
+fn attach_control(policy: &str) -> IdentityChange {
+    let record =
+        ControlPolicyRecord { account: account(), name: name(policy), document: "{}".into() };
+    IdentityChange::Account(AccountChange::AttachPolicy(record))
+}
+
+fn detach_control(policy: &str) -> IdentityChange {
+    IdentityChange::Account(AccountChange::DetachPolicy(account(), name(policy)))
+}
+
+#[test]
+fn another_control_policy_neither_lifts_an_allow_list_nor_locks_the_account() {
+    let names = |state: &RegionState| {
+        let policies = state.identities().control_policies(account());
+        policies.into_iter().map(|policy| policy.name.clone()).collect::<Vec<_>>()
+    };
+    let allow_list = vec![attach_control("only-sns"), detach_control("FullAWSAccess")];
+    for discarded in [allow_list, vec![attach_control("no-encrypt")]] {
+        let edits = vec![attach_control("no-sign"), detach_control("no-sign")];
+        assert_like_one_history(discarded, edits, names);
+    }
+}
+
+#[test]
+fn a_policy_that_a_set_aside_user_has_outlasts_its_deletion() {
+    let mut world = equipped();
+    world.at(US).done(detach("one"));
+    world.settle();
+    let mut world = fork_of(world, vec![attach("one")], Vec::new());
+    world.at(EU).done(IdentityChange::DeletePolicy { account: account(), policy: name("one") });
+    world.settle();
+    let overlay = overlay(&world, US);
+    let policy = overlay.identities().policy(account(), &name("one")).expect("still attached");
+    assert_eq!(overlay.identities().policy_versions(policy).count(), 1);
 }
 
 #[test]
@@ -82,23 +154,48 @@ fn a_row_with_two_differences_stays_until_both_are_gone() {
 }
 
 #[test]
-fn new_thumbprints_and_policy_versions_settle_nothing() {
+fn new_thumbprints_do_not_bring_a_deleted_provider_back() {
     let url = PROVIDER.to_owned();
-    let no_provider = IdentityChange::DeleteOidcProvider { account: account(), url: url.clone() };
+    let deletion = IdentityChange::DeleteOidcProvider { account: account(), url: url.clone() };
     let update = OidcProviderUpdate::Thumbprints(vec!["a".repeat(40)]);
-    let edits = [
-        IdentityChange::UpdateOidcProvider { account: account(), url, update },
-        new_version("one", false),
-        IdentityChange::DeletePolicyVersion { account: account(), policy: name("one"), version: 2 },
-    ];
-    let world = discarding(vec![new_version("one", true), no_provider]);
-    assert_left_after(world, edits.map(|edit| (edit, 3)).into());
+    let edit = IdentityChange::UpdateOidcProvider { account: account(), url, update };
+    let exists =
+        |state: &RegionState| state.identities().oidc_provider(account(), PROVIDER).is_some();
+    assert_like_one_history(vec![deletion], vec![edit], exists);
 }
 
 #[test]
-fn the_home_knows_which_rows_have_changed_on_both_sides() {
-    let mut world = discarding(vec![detach("one"), deactivate()]);
-    assert!(world.state(EU).set_aside_rows_changed_since().is_empty());
+fn an_unused_policy_version_does_not_replace_a_set_aside_default() {
+    let default_version = |state: &RegionState| {
+        state.identities().policy(account(), &name("one")).expect("exists").default_version
+    };
+    let edits = vec![new_version("one", false)];
+    assert_like_one_history(vec![new_version("one", true)], edits, default_version);
+}
+
+fn may_undo_an_edit(world: &World) -> bool {
+    let home = world.state(EU);
+    home.set_aside().any(|row| home.may_undo_an_edit(row))
+}
+
+#[test]
+fn putting_a_row_back_keeps_the_edits_since_its_listing() {
+    let mut world = discarding(vec![detach("one")]);
+    let shown_before = ids(world.state(EU));
+    assert!(!may_undo_an_edit(&world));
+    world.at(EU).done(detach("two"));
+    assert!(!may_undo_an_edit(&world));
+
+    world.at(EU).refused(put_back(&shown_before));
+    let listed = ids(world.state(EU));
+    world.at(EU).done(put_back(&listed));
+    assert!(alice(world.state(EU)).policies.attached.is_empty());
+}
+
+#[test]
+fn the_home_remembers_an_edit_from_before_the_listing() {
+    let mut world = fork_of(equipped(), vec![detach("one")], vec![detach("two")]);
+    assert!(may_undo_an_edit(&world));
     world.at(EU).done(inline("Deny"));
-    assert_eq!(world.state(EU).set_aside_rows_changed_since(), [id_of(&world, "alice")].into());
+    assert!(may_undo_an_edit(&world));
 }

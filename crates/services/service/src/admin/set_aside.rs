@@ -51,13 +51,10 @@ fn list(state: &RegionState) -> SetAsideChanges {
     rows.sort_by_key(|row| {
         (row.listing.account, row.version.is_none(), stage(&row.listing.row), &row.listing.row)
     });
-    // Other Regions may have discarded the rows themselves, and would name all of them.
-    let is_home = state.identities().is_home(state.region());
-    let changed = if is_home { state.set_aside_rows_changed_since() } else { BTreeSet::new() };
     let mut changes = Vec::new();
     let mut bytes = 0;
     for row in rows.iter().take(CHANGES_MAX) {
-        let change = describe(state, row, changed.contains(&row.id));
+        let change = describe(state, row);
         let properties = change.current.iter().chain(&change.set_aside).flatten();
         bytes += properties.map(|(name, value)| name.len() + value.len()).sum::<usize>();
         changes.push(change);
@@ -79,7 +76,9 @@ const fn stage(id: &IdentityRowId) -> (u8, Option<&UniqueId>) {
     }
 }
 
-fn describe(state: &RegionState, row: &SetAsideRow, may_undo: bool) -> SetAsideChange {
+fn describe(state: &RegionState, row: &SetAsideRow) -> SetAsideChange {
+    // Another Region may have discarded the rows itself, and would name all of them.
+    let may_undo = state.identities().is_home(state.region()) && state.may_undo_an_edit(row);
     SetAsideChange {
         id: row.id.to_string(),
         account: row.listing.account,

@@ -9,45 +9,57 @@
 //! access away. Both demands end in these cases:
 //!
 //! 1. An operator dismisses a set-aside row that has the change.
-//! 2. A version of that row is put back, and the Region's copy contains that command. A decision
-//!    leaves no fact in the rows, so this is the one question that the ledger answers by rank.
+//! 2. A version of that row is put back, or a user adds the very part that the listed row had lost,
+//!    and the Region's copy contains that command. Neither leaves a fact in the rows, so this is
+//!    the one question that the ledger answers by rank.
 //! 3. The user, role or access key is deleted.
 //! 4. After a restore or removal, no running Region lists the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_state::RegionState;
 use meridian_state::records::ownership::Rank;
 use meridian_state::records::rows::IdentityRowId;
-use meridian_state::records::set_aside::{SetAsideChoice, SetAsideRow};
+use meridian_state::records::set_aside::SetAsideRow;
+use meridian_state::{IdentityChange, Op, RegionState};
 
-use crate::facts::{Event, Fact, Row, facts_of, facts_of_set_aside, row_of};
+use crate::facts::{Event, Fact, Row, facts_of, facts_of_set_aside, number_in, row_of};
 use crate::users::account;
 
-/// What an operator's command has done to the rows that were set aside in its Region.
+/// What a command has done to the rows that were set aside in its Region.
 #[derive(Default)]
 pub(crate) struct Choice {
     dismissed: Vec<Fact>,
-    /// The facts in the set-aside versions of the rows that it has written.
+    /// The set-aside facts that it has overwritten.
     replaced: Vec<Fact>,
     pub(crate) put_back: Vec<Row>,
 }
 
 impl Choice {
-    pub(crate) fn add(
-        &mut self,
-        listed: &SetAsideRow,
-        named: &SetAsideChoice,
-        written: &[IdentityRowId],
-    ) {
-        if named.dismiss.contains(&listed.id) {
-            self.dismissed.extend(facts_of_set_aside(listed));
-        } else if written.contains(&listed.listing.row) {
-            self.replaced.extend(facts_of_set_aside(listed));
+    pub(crate) fn add(&mut self, listed: &SetAsideRow, op: &Op, written: &[IdentityRowId]) {
+        let Op::Identity(change) = op else { return };
+        let is_written = written.contains(&listed.listing.row);
+        let facts = facts_of_set_aside(listed).into_iter();
+        if let IdentityChange::DecideSetAside(named) = &**change {
+            if named.dismiss.contains(&listed.id) {
+                self.dismissed.extend(facts);
+            } else if is_written {
+                self.replaced.extend(facts);
+            }
+            if named.put_back.contains(&listed.id) {
+                self.put_back.extend(row_of(&listed.listing.row));
+            }
+        } else if is_written && let Some(part) = shared_part_added_by(change) {
+            self.replaced.extend(facts.filter(|fact| fact.event == Event::PartRemoved(part)));
         }
-        if named.put_back.contains(&listed.id) {
-            self.put_back.extend(row_of(&listed.listing.row));
-        }
+    }
+}
+
+/// Inline policies always have new names, so only these parts can be added a second time.
+fn shared_part_added_by(change: &IdentityChange) -> Option<u32> {
+    match change {
+        IdentityChange::AttachPolicy { policy, .. } => Some(number_in(policy.as_str())),
+        IdentityChange::AddUserToGroup(membership) => Some(number_in(membership.group.as_str())),
+        _ => None,
     }
 }
 

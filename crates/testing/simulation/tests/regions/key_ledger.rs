@@ -134,6 +134,8 @@ pub(crate) struct Set {
     is_legacy: bool,
     /// Every Region that has had the key, and whether a user has ever deleted it there.
     was_deleted: BTreeMap<Region, bool>,
+    /// At some time no running Region had the key, so only a restore can have brought it back.
+    pub(crate) was_deleted_everywhere: bool,
     was_taken_over: bool,
     ciphertexts: Ciphertexts,
     pub(crate) moves: Moves,
@@ -150,6 +152,10 @@ impl Set {
 
     pub(crate) fn has_deleted_key(&self) -> bool {
         self.was_deleted.values().any(|was_deleted| *was_deleted)
+    }
+
+    pub(crate) fn was_deleted_in(&self, region: &Region) -> bool {
+        self.was_deleted.get(region) == Some(&true)
     }
 
     pub(crate) fn endangers(&self, at: usize) -> bool {
@@ -185,7 +191,10 @@ impl Set {
             self.moves.forget_replica(region);
             self.give_up_unheld();
             // Restores can bring the deleted set back, in a different state in each Region.
-            self.reconciliations += usize::from(self.copies.iter().all(|it| it.rows.is_none()));
+            if self.copies.iter().all(|copy| copy.rows.is_none()) {
+                self.was_deleted_everywhere = true;
+                self.reconciliations += 1;
+            }
             return Vec::new();
         };
         let earlier = |change: &Change| self.entries.get(change)?.overwrote;
@@ -364,8 +373,8 @@ impl Set {
 
     /// Notes that the copy in `region` is replaced by an older one, or by none.
     fn replace(&mut self, at: usize, region: &Region, notes: Notes) {
-        let is_given_up = |change| self.entries.get(change).is_some_and(|entry| entry.is_at_risk);
-        let revives_a_loss = notes.history.iter().any(is_given_up);
+        let mut entries = notes.history.iter().filter_map(|change| self.entries.get(change));
+        let revives_a_loss = entries.any(|entry| entry.is_at_risk);
         if revives_a_loss || (notes.rows.is_some() && notes.reconciliations < self.reconciliations)
         {
             self.divergence.allow_listing();

@@ -168,7 +168,7 @@ impl World {
             // Its primary was deleted before the key material left, and is now a new replica.
             Some(DisputeKind::UnknownReplica) => {
                 let mut copies = self.groups.iter().filter_map(|state| Rows::of(state, key_id));
-                set.has_deleted_key() && copies.any(|rows| !rows.is_complete())
+                copies.any(|rows| !rows.is_complete() && set.was_deleted_in(&rows.set().primary))
             }
             None => false,
         }

@@ -126,7 +126,7 @@ pub(crate) struct Ledger {
     kept: KeptChanges,
     /// The facts that an operator has replaced by putting back a row without them.
     overwritten: BTreeSet<Fact>,
-    has_put_back: bool,
+    put_back: BTreeSet<Row>,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -174,7 +174,7 @@ impl Ledger {
     }
 
     fn note_put_back(&mut self, at: usize, state: &RegionState, rows: &[Row]) {
-        self.has_put_back = true;
+        self.put_back.extend(rows);
         let (before, after) = (&self.copies[at], facts_of(state));
         // A Region that has missed the deletion of a row still has the changes before it.
         let returns = |row: Row| !before.shows(row) && self.was_deleted(row);
@@ -327,7 +327,7 @@ impl Ledger {
                 let is_merely_absent =
                     is_session_key && source.is_some_and(|source| !source.deleted.contains(&row));
                 // Nor does an old backup list a row that is put back later, and only then deleted.
-                let may_return = !cause.had_record && self.has_put_back;
+                let may_return = !cause.had_record && self.put_back.contains(&row);
                 let is_listed = listed.contains(&row.number());
                 if is_deleted && !is_merely_absent && !may_return && !is_listed {
                     notes.deleted.insert(row);
@@ -410,7 +410,7 @@ impl Ledger {
         let restored = &self.copies[at];
         // A copy that has listed a loss may be on the losing side of a later promotion. A row
         // that was put back hides that its changes had been dropped.
-        let mut revives_a_loss = restored.listed > 0 || self.has_put_back;
+        let mut revives_a_loss = restored.listed > 0 || !self.put_back.is_empty();
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.

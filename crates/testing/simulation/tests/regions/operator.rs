@@ -68,7 +68,8 @@ impl World {
     /// A restore can bring back a deleted key set in an older state. The Regions then continue
     /// without the later changes, which are left only in other Regions' backups.
     pub(crate) fn note_abandoned_backups(&mut self) {
-        for key_id in &self.keys {
+        let sets = self.key_ledger.sets.iter();
+        for (key_id, _) in sets.filter(|(_, set)| set.was_deleted_everywhere) {
             let agreed = self.groups.iter().find_map(|state| state.set_copy(*key_id));
             let Some(agreed) = agreed else { continue };
             for (number, Saved { state, .. }) in self.backups.iter().enumerate() {

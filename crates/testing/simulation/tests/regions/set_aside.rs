@@ -110,10 +110,9 @@ fn a_promotion_in_the_same_second_as_another_does_not_look_like_a_takeover() {
     let mut world = cluster(2, false);
     assert!(world.promote_home(EU, &[US]));
     world.settle().unwrap();
-    let generation = |world: &World| world.groups[US].identity_record().unwrap().generation();
-    let before = generation(&world);
+    let before = world.groups[US].identity_record().unwrap().generation();
     assert!(world.promote_home(US, &[]));
-    assert!(generation(&world) > before + 1);
+    assert!(world.groups[US].identity_record().unwrap().generation() > before + 1);
 }
 
 #[test]

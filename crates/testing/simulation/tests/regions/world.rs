@@ -10,7 +10,6 @@ use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::rows::{self, IdentityRowId, Row, RowId};
-use meridian_state::records::set_aside::SetAsideChoice;
 use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::acknowledgements::Requests;
@@ -283,8 +282,7 @@ impl World {
         let key_change = Change::of(&command.op, state);
         let had_record = state.identity_record().is_some();
         let is_own_change = changes_identities(&command.op);
-        let named = named_rows(&command.op);
-        let set_aside: Vec<_> = state.set_aside().filter(|_| named.is_some()).cloned().collect();
+        let set_aside: Vec<_> = state.set_aside().filter(|_| is_own_change).cloned().collect();
 
         let mut concerns_keys = false;
         let mut written = Vec::new();
@@ -300,8 +298,8 @@ impl World {
         let has_listed = identity_loss != last_identity_loss(state);
         if is_done && is_own_change {
             let mut choice = Choice::default();
-            if let Some(named) = named {
-                set_aside.iter().for_each(|listed| choice.add(listed, named, &written));
+            for listed in &set_aside {
+                choice.add(listed, &command.op, &written);
             }
             self.ledger.change(at, state, &choice);
         } else if has_listed || identity_changes != state.identities().changes() {
@@ -415,12 +413,6 @@ fn written_identity(change: &rows::Change) -> Option<IdentityRowId> {
         rows::Change::Delete(RowId::Identity(id)) => Some(id.clone()),
         rows::Change::Put(_) | rows::Change::Delete(_) => None,
     }
-}
-
-fn named_rows(op: &Op) -> Option<&SetAsideChoice> {
-    let Op::Identity(change) = op else { return None };
-    let IdentityChange::DecideSetAside(choice) = &**change else { return None };
-    Some(choice)
 }
 
 /// Applies a command to a clone that no ledger follows. Returns whether it was accepted.

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use meridian_model::{AccountId, EntityName, ErrorCode, PolicyArn, ServiceError, UniqueId};
 
-use super::{edits, note_decisions};
+use super::edits::Edit;
+use super::note_decisions;
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::{ACCESS_KEYS_PER_USER, VERSIONS_PER_POLICY};
 use crate::records::accounts::FULL_ACCESS;
@@ -28,14 +29,13 @@ pub(in crate::rules::identities) fn note(
     rank: &Rank,
 ) {
     let written = draft.written_identities();
-    let mut ids = Vec::new();
-    if let IdentityChange::DecideSetAside(choice) = change {
+    let ids: Vec<SetAsideId> = if let IdentityChange::DecideSetAside(choice) = change {
         let table = draft.state.set_aside_table();
-        ids.extend(written.keys().flat_map(|row| table.versions_of(row)));
-        ids.extend(choice.put_back.iter().chain(&choice.dismiss));
+        let replaced = written.keys().flat_map(|row| table.versions_of(row));
+        replaced.chain(choice.put_back.iter().chain(&choice.dismiss).copied()).collect()
     } else {
-        ids = edits::settled_versions(draft, change, &written);
-    }
+        Edit { change, rank, written: &written }.repeat(draft)
+    };
     note_decisions(draft, rank, ids.into_iter(), None);
 }
 

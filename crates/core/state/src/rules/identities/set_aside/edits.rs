@@ -1,57 +1,164 @@
-//! Ordinary edits of a row that has a set-aside version.
+//! Ordinary edits in an account that has set-aside rows.
 //!
-//! Always true: an edit settles a version only if the row would be the same without the failover.
-//! Reactivating a deactivated access key does that, and so does detaching a policy once more. An
-//! edit to another part of the row doesn't, because the access that was removed would return.
+//! The home makes each edit in the discarded histories too, and sets the results aside in place of
+//! the earlier versions. A row that is then the same in both leaves the list.
+//!
+//! Always true: an edit gives back no access that it wouldn't have given without the failover.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use meridian_model::AccountId;
+
 use super::decision::merged;
+use super::{can_be_set_aside, keep};
 use crate::draft::Draft;
 use crate::records::identity_changes::IdentityChange;
-use crate::records::set_aside::{Origin, SetAsideId, SetAsideRow};
+use crate::records::ownership::Rank;
+use crate::records::rows::{IdentityRow, IdentityRowId};
+use crate::records::set_aside::{Listing, Origin, Revision, SetAsideId, SetAsideRow};
 use crate::rules::identities::change_rows;
 use crate::rules::identities::journal::NewRows;
-use crate::tables::storage::Table;
+use crate::tables::identities::{IdentityTable, Kind};
+use crate::tables::region_state::RegionState;
 
-/// Returns the set-aside versions that `change` would turn into the rows that it has `written`.
-pub(super) fn settled_versions(
-    draft: &Draft<'_>,
-    change: &IdentityChange,
-    written: &NewRows,
-) -> Vec<SetAsideId> {
-    let mut settled = Vec::new();
-    for (origin, versions) in versions_by_origin(draft, written) {
-        let overlay = draft.state.with_rows_of(&origin);
-        let mut trial = Draft::new(&overlay, draft.now);
-        // That history refuses a removal that it has made already, and keeps its rows.
-        if change_rows(&mut trial, change).is_err() {
-            trial.changes.clear();
-        }
-        let written_there = trial.written_identities();
-        for version in versions {
-            let id = &version.listing.row;
-            let here = &written[id];
-            let there = written_there.get(id).cloned();
-            let there = there.unwrap_or_else(|| overlay.identities().row(id));
-            if there.map(|there| merged(&there, here.clone())) == *here {
-                settled.push(version.id);
-            }
-        }
-    }
-    settled
+/// A change that the home has just made to the current rows.
+pub(super) struct Edit<'a> {
+    pub(super) change: &'a IdentityChange,
+    pub(super) rank: &'a Rank,
+    pub(super) written: &'a NewRows,
 }
 
-fn versions_by_origin(
-    draft: &Draft<'_>,
-    written: &NewRows,
-) -> BTreeMap<Origin, Vec<Arc<SetAsideRow>>> {
-    let table = draft.state.set_aside_table();
-    let ids = written.keys().flat_map(|row| table.versions_of(row));
-    let mut by_origin: BTreeMap<Origin, Vec<_>> = BTreeMap::new();
-    for version in ids.filter_map(|id| table.get(&id)) {
-        by_origin.entry(version.listing.origin.clone()).or_default().push(version);
+/// What an edit has done to one discarded history.
+struct Trial {
+    /// The state with that history's rows, before the edit.
+    overlay: RegionState,
+    /// `None` if that history refuses the edit.
+    written: Option<NewRows>,
+}
+
+impl Edit<'_> {
+    /// Makes the edit in each discarded history of its account. Returns the versions that it ends.
+    pub(super) fn repeat(&self, draft: &mut Draft<'_>) -> Vec<SetAsideId> {
+        let state = draft.state;
+        let Some(account) =
+            self.versions(state).find_map(|row| state.identities().account_of(&row))
+        else {
+            return Vec::new();
+        };
+        let mut ended = Vec::new();
+        for origin in state.set_aside_table().origins(account) {
+            let overlay = state.with_rows_of(origin);
+            // Edits go by name, so this one could hit another identity there. An operator who deletes
+            // a namesake to make room for a set-aside role must not lose that role.
+            if self.versions(state).any(|row| has_namesake(overlay.identities(), &row)) {
+                continue;
+            }
+            let mut there = Draft::new(&overlay, draft.now);
+            let outcome = change_rows(&mut there, self.change);
+            let written = outcome.is_ok().then(|| there.written_identities());
+            ended.extend(self.revise(draft, account, origin, &Trial { overlay, written }));
+        }
+        ended
     }
-    by_origin
+
+    /// Returns the written rows as they were before the edit, and as they are now.
+    fn versions(&self, state: &RegionState) -> impl Iterator<Item = IdentityRow> {
+        let before = self.written.keys().filter_map(|id| state.identities().row(id));
+        before.chain(self.written.values().flatten().cloned())
+    }
+
+    /// Sets aside the rows that differ after the trial. Returns the versions that this ends.
+    fn revise(
+        &self,
+        draft: &mut Draft<'_>,
+        account: AccountId,
+        origin: &Origin,
+        trial: &Trial,
+    ) -> Vec<SetAsideId> {
+        let state = draft.state;
+        let written_there = trial.written.iter().flat_map(NewRows::keys);
+        let ids: BTreeSet<&IdentityRowId> = self.written.keys().chain(written_there).collect();
+        let mut ended = Vec::new();
+        for id in ids {
+            let former = state.set_aside_table().versions_from(origin, id);
+            let here = row_after(state, Some(self.written), id);
+            let there = row_after(&trial.overlay, trial.written.as_ref(), id);
+            let is_equal = there.as_ref().map(|there| merged(there, here.clone())) == here;
+            if is_equal {
+                ended.extend(former.iter().map(|row| row.id));
+                continue;
+            }
+            let needs_listing = !former.is_empty() || depends_on_other_rows(id);
+            if !needs_listing || !can_be_set_aside(id, there.is_none()) {
+                continue;
+            }
+            ended.extend(former.iter().map(|row| row.id));
+            let newest = former.last().map(Arc::as_ref);
+            let lacks_an_edit =
+                trial.written.is_none() || newest.is_some_and(|row| state.may_undo_an_edit(row));
+            let listing = Listing {
+                origin: origin.clone(),
+                // A later version that the old home has yet to report must end up on top.
+                position: newest.map_or(0, |row| row.listing.position),
+                at: newest.map_or(draft.now, |row| row.listing.at),
+                account,
+                row: id.clone(),
+                revision: Some(Revision { rank: self.rank.clone(), lacks_an_edit }),
+            };
+            keep(draft, SetAsideRow::new(listing, there), None);
+        }
+        ended
+    }
+}
+
+fn row_after(
+    before: &RegionState,
+    written: Option<&NewRows>,
+    id: &IdentityRowId,
+) -> Option<IdentityRow> {
+    let new = written.and_then(|written| written.get(id));
+    new.map_or_else(|| before.identities().row(id), Clone::clone)
+}
+
+/// Returns whether other set-aside rows can change what an edit does to the access that this row
+/// gives. A policy can't be deleted while a set-aside user has it, and only an account's first
+/// control policy comes with the one that allows everything.
+const fn depends_on_other_rows(id: &IdentityRowId) -> bool {
+    match id {
+        IdentityRowId::Policy(_)
+        | IdentityRowId::PolicyVersion(..)
+        | IdentityRowId::ControlPolicy(..) => true,
+        IdentityRowId::User(_)
+        | IdentityRowId::Group(_)
+        | IdentityRowId::Role(_)
+        | IdentityRowId::AccessKey(_)
+        | IdentityRowId::InstanceProfile(_)
+        | IdentityRowId::AccountAlias(_)
+        | IdentityRowId::OidcProvider(..)
+        | IdentityRowId::Membership(_)
+        | IdentityRowId::Regions
+        | IdentityRowId::SessionKey(_) => false,
+    }
+}
+
+fn has_namesake(identities: &IdentityTable, row: &IdentityRow) -> bool {
+    let (account, kind, name, id) = match row {
+        IdentityRow::User(row) => (row.account, Kind::User, &row.name, &row.id),
+        IdentityRow::Group(row) => (row.account, Kind::Group, &row.name, &row.id),
+        IdentityRow::Role(row) => (row.account, Kind::Role, &row.name, &row.id),
+        IdentityRow::Policy(row) => (row.account, Kind::Policy, &row.name, &row.id),
+        IdentityRow::InstanceProfile(row) => {
+            (row.account, Kind::InstanceProfile, &row.name, &row.id)
+        }
+        IdentityRow::PolicyVersion(_)
+        | IdentityRow::AccessKey(_)
+        | IdentityRow::AccountAlias(_)
+        | IdentityRow::OidcProvider(_)
+        | IdentityRow::Membership(_)
+        | IdentityRow::ControlPolicy(_)
+        | IdentityRow::Regions(_)
+        | IdentityRow::SessionKey(_) => return false,
+    };
+    identities.of_name(account, kind, name).any(|other| other != id)
 }

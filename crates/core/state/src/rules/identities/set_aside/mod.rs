@@ -6,7 +6,7 @@
 //! | `listing` | which rows a Region keeps when its copy is replaced |
 //! | `takeover` | changes that needn't be kept, because nobody was told that they had succeeded |
 //! | `decision` | putting rows back, and dismissing them |
-//! | `edits` | ordinary changes that leave nothing to decide |
+//! | `edits` | making later changes to the set-aside rows too |
 //!
 //! This module spreads rows and decisions. As with revocations, a Region passes on what is new to
 //! it, and sends everything with a copy. Digests repair the rest, for example after an upgrade.
@@ -127,9 +127,10 @@ const fn can_be_set_aside(id: &IdentityRowId, is_deletion: bool) -> bool {
 /// made room.
 fn has_room(state: &RegionState, row: &SetAsideRow) -> bool {
     let table = state.set_aside_table();
+    let origins = table.origins(row.listing.account);
     state.set_aside().len() < SET_ASIDE_ROWS
         && table.bytes() < SET_ASIDE_BYTES
-        && table.other_origins(row.listing.account, &row.listing.origin) < SET_ASIDE_ORIGINS
+        && origins.filter(|origin| **origin != row.listing.origin).count() < SET_ASIDE_ORIGINS
 }
 
 /// Stores a row and passes it on, unless it is known or settled already.
