@@ -180,8 +180,10 @@ def test_putting_everything_back_undoes_no_later_revocation(tmp_path):
         detach("late")
 
         choice = ["region", "set-aside", "--put-back=all", "--yes"]
-        eu.command(*choice, fails=id_of(eu, "early"))
-        eu.command(*choice, f"--dismiss={id_of(eu, 'early')}")
+        early, late = f"--dismiss={id_of(eu, 'early')}", f"--put-back={id_of(eu, 'late')}"
+        eu.command(*choice, late, fails=id_of(eu, "early"))
+        eu.command(*choice, early, fails=id_of(eu, "late"))
+        eu.command(*choice, early, late)
         assert new_home.list_user_tags(UserName="late")["Tags"]
         assert not any(is_allowed(eu.client("kms", key).list_keys) for key in keys.values())
 

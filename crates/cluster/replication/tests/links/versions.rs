@@ -118,7 +118,7 @@ async fn the_previous_release_skips_newer_messages_and_catches_up_after_its_upgr
     let (from, at) = (region("eu-west-1"), east.log.state().clock());
     let origin = Origin { generation: 0, number: 0, home: from.clone() };
     let row = IdentityRowId::AccountAlias(account());
-    let listing = Listing { origin, position: 1, at, account: account(), row, revision: None };
+    let listing = Listing { origin, position: 1, at, account: account(), row, edited_at: None };
     let message = Delivered::Plain(SetAsideMessage::Listed(listing, None).into());
     let arrival = Op::ApplyMessage { from, sequence: 1, committed_at: at, message };
     east.log.commit(arrival).expect("accepted");

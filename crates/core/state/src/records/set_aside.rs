@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::messages::Message;
-use crate::records::ownership::Rank;
+use crate::records::ownership::{Rank, Record};
 use crate::records::quorum::Action;
 use crate::records::rows::{IdentityRow, IdentityRowId};
 
@@ -59,6 +59,15 @@ pub struct Origin {
     pub home: Region,
 }
 
+impl Origin {
+    /// Returns whether the change with this rank was made in a later term.
+    pub(crate) fn precedes(&self, rank: &Rank) -> bool {
+        let term = &rank.term;
+        let later = (term.generation, term.number, &term.owner.region);
+        (self.generation, self.number, &self.home) < later
+    }
+}
+
 /// Everything about a set-aside row except its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
@@ -72,38 +81,23 @@ pub struct Listing {
     pub account: AccountId,
     /// The row's ID among the identities.
     pub row: IdentityRowId,
-    /// Present if the identity home has made a later edit to this version too.
-    pub revision: Option<Revision>,
-}
-
-/// The latest edit that the identity home has made to a set-aside version.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Revision {
-    /// The edit's rank. It gives the version a new ID even if an earlier one had the same content.
-    pub rank: Rank,
-    /// Whether the current row may have an edit from after the failover that this version lacks.
-    pub lacks_an_edit: bool,
+    /// The last edit that the identity home has made to this version too. It gives the version a
+    /// new ID even if an earlier one had the same content.
+    pub edited_at: Option<Rank>,
 }
 
 impl Listing {
-    /// Returns whether the change with this rank came after all those in the set-aside version.
-    pub(crate) fn precedes(&self, rank: &Rank) -> bool {
-        if let Some(revision) = &self.revision {
-            return revision.rank < *rank;
-        }
-        let Origin { generation, number, home } = &self.origin;
-        let term = &rank.term;
-        (*generation, *number, home) < (term.generation, term.number, &term.owner.region)
-    }
-
-    /// Sorts the versions of one row from one origin, oldest first.
-    pub(crate) fn order(&self) -> (u64, Option<Revision>) {
-        (self.position, self.revision.clone())
+    /// Sorts the versions of one row from one origin, so that the one in force comes last. An edit
+    /// must not hide the earlier version while the `own` copy lacks that edit.
+    pub(crate) fn order(&self, own: Option<&Record>) -> (u64, bool, Option<Rank>) {
+        let edit = self.edited_at.as_ref();
+        let has_arrived = edit.is_none_or(|rank| own.is_some_and(|own| own.covers(rank)));
+        (self.position, has_arrived, edit.cloned())
     }
 
     /// `content` has no secret, because each Region seals that differently.
     fn id_with(&self, content: Option<&IdentityMessage>) -> SetAsideId {
-        let hash = hash_of(&(&self.origin, self.account, &self.row, &self.revision, content));
+        let hash = hash_of(&(&self.origin, self.account, &self.row, &self.edited_at, content));
         SetAsideId(std::array::from_fn(|index| hash[index]))
     }
 }

@@ -74,6 +74,19 @@ pub(crate) fn encoded_len(row: &SetAsideRow) -> usize {
     postcard::experimental::serialized_size(row).expect("postcard can encode every row")
 }
 
+/// Returns whether two rows are the same, or mean something only together: a policy and its
+/// versions, or the control policies of one account.
+fn act_together(one: &IdentityRowId, other: &IdentityRowId) -> bool {
+    use IdentityRowId::{ControlPolicy, Policy, PolicyVersion};
+    match (one, other) {
+        (Policy(one) | PolicyVersion(one, _), Policy(other) | PolicyVersion(other, _)) => {
+            one == other
+        }
+        (ControlPolicy(one, _), ControlPolicy(other, _)) => one == other,
+        (_, _) => one == other,
+    }
+}
+
 /// Returns the name by which operators know a row, if it has one of its own.
 pub(crate) fn name_of(row: &IdentityRow, partition: Partition) -> Option<String> {
     Some(match row {
@@ -107,16 +120,14 @@ impl SetAsideTable {
         self.by_account.get(&account).into_iter().flat_map(OrdMap::keys)
     }
 
-    /// Returns the versions of one row in one discarded history, oldest first.
+    /// Returns the versions of one row in one discarded history.
     pub(crate) fn versions_from(
         &self,
         origin: &Origin,
         row: &IdentityRowId,
     ) -> Vec<Arc<SetAsideRow>> {
         let all = self.versions_of(row).into_iter().filter_map(|id| self.get(&id));
-        let mut versions: Vec<_> = all.filter(|row| row.listing.origin == *origin).collect();
-        versions.sort_by_key(|row| row.listing.order());
-        versions
+        all.filter(|row| row.listing.origin == *origin).collect()
     }
 
     /// Returns the set-aside versions of one row.
@@ -130,20 +141,20 @@ impl SetAsideTable {
     }
 
     /// Returns the identities with the rows of `origin`, which must have some, laid over them.
-    fn overlay(&self, origin: &Origin, current: &IdentityTable) -> &IdentityTable {
+    fn overlay(&self, origin: &Origin, state: &RegionState) -> &IdentityTable {
         let overlays = self.overlays.get_or_init(|| {
             let all = self.by_account.values().flat_map(OrdMap::keys);
             all.map(|origin| (origin.clone(), OnceLock::new())).collect()
         });
-        overlays[origin].get_or_init(|| self.laid_over(current, origin))
+        overlays[origin].get_or_init(|| self.laid_over(state, origin))
     }
 
     /// Of two versions of a row, the one from the later copy ends up on top.
-    fn laid_over(&self, current: &IdentityTable, origin: &Origin) -> IdentityTable {
+    fn laid_over(&self, state: &RegionState, origin: &Origin) -> IdentityTable {
         let ids = self.by_account.values().filter_map(|origins| origins.get(origin)).flatten();
         let mut rows: Vec<_> = ids.filter_map(|id| self.rows.get(id)).collect();
-        rows.sort_by_cached_key(|row| row.listing.order());
-        let mut table = current.clone();
+        rows.sort_by_cached_key(|row| row.listing.order(state.identity_record()));
+        let mut table = state.identities().clone();
         for row in rows {
             // Policies are attached by name, so a namesake would hide the discarded one.
             if let Some(IdentityRow::Policy(policy)) = &row.version
@@ -165,7 +176,7 @@ impl RegionTables {
         {
             self.identities.set_aside_keys.insert(row.id, Arc::clone(key));
         }
-        if matches!(row, Row::SetAside(_) | Row::Identity(_)) {
+        if matches!(row, Row::SetAside(_) | Row::Identity(_) | Row::IdentityRecord(_)) {
             self.set_aside.overlays = Arc::default();
         }
         self.put_row(row);
@@ -208,21 +219,20 @@ impl RegionState {
     /// Returns this state with the set-aside rows of one discarded history laid over it.
     pub(crate) fn with_rows_of(&self, origin: &Origin) -> Self {
         let mut state = self.clone();
-        state.tables.identities = self.tables.set_aside.overlay(origin, self.identities()).clone();
+        state.tables.identities = self.tables.set_aside.overlay(origin, self).clone();
         state.tables.set_aside = SetAsideTable::default();
         state
     }
 
-    /// Returns whether the current row may have an edit from after the failover that putting this
-    /// version back would undo. The Region that discarded the version can't rule that out.
+    /// Returns whether the row may have been edited since the failover, so that putting this
+    /// version back could undo that. The Region that discarded the version can't rule it out.
     #[must_use]
     pub fn may_undo_an_edit(&self, row: &SetAsideRow) -> bool {
         let listing = &row.listing;
         // The entries that the journal has dropped may have named any row.
         let oldest = self.identity_journal().next().filter(|entry| entry.number > 1);
-        let of_row = self.identity_journal().filter(|entry| entry.id == listing.row);
-        listing.revision.as_ref().is_some_and(|revision| revision.lacks_an_edit)
-            || oldest.into_iter().chain(of_row).any(|entry| listing.precedes(&entry.rank))
+        let related = self.identity_journal().filter(|entry| act_together(&entry.id, &listing.row));
+        oldest.into_iter().chain(related).any(|entry| listing.origin.precedes(&entry.rank))
     }
 
     /// Returns the current version of a set-aside row.

@@ -10,8 +10,7 @@ use meridian_state::records::messages::Delivered;
 use meridian_state::records::ownership::{Owner, Rank, Record};
 use meridian_state::records::rows::{IdentityRow, IdentityRowId, Row};
 use meridian_state::records::set_aside::{
-    Listing, Origin, Revision, SetAsideChoice, SetAsideId, SetAsideKey, SetAsideMessage,
-    SetAsideRow,
+    Listing, Origin, SetAsideChoice, SetAsideId, SetAsideKey, SetAsideMessage, SetAsideRow,
 };
 use meridian_state::{Command, IdentityChange, Op, RegionState};
 
@@ -23,8 +22,7 @@ const ID: SetAsideId = SetAsideId([7; 8]);
 
 fn listing(row: IdentityRowId) -> Listing {
     let origin = Origin { generation: 1, number: 2, home: region("eu-west-1") };
-    let revision = Some(Revision { rank: rank(), lacks_an_edit: true });
-    Listing { origin, position: 3, at: NOW, account: account(), row, revision }
+    Listing { origin, position: 3, at: NOW, account: account(), row, edited_at: Some(rank()) }
 }
 
 fn alias() -> IdentityRow {

@@ -314,7 +314,7 @@ fn listing(generation: u32, row: &IdentityRow) -> Listing {
         at: Place::new(US).now(),
         account: account(),
         row: row.id(),
-        revision: None,
+        edited_at: None,
     }
 }
 

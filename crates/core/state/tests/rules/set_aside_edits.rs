@@ -182,9 +182,7 @@ fn may_undo_an_edit(world: &World) -> bool {
 fn putting_a_row_back_keeps_the_edits_since_its_listing() {
     let mut world = discarding(vec![detach("one")]);
     let shown_before = ids(world.state(EU));
-    assert!(!may_undo_an_edit(&world));
     world.at(EU).done(detach("two"));
-    assert!(!may_undo_an_edit(&world));
 
     world.at(EU).refused(put_back(&shown_before));
     let listed = ids(world.state(EU));
@@ -193,9 +191,45 @@ fn putting_a_row_back_keeps_the_edits_since_its_listing() {
 }
 
 #[test]
-fn the_home_remembers_an_edit_from_before_the_listing() {
-    let mut world = fork_of(equipped(), vec![detach("one")], vec![detach("two")]);
-    assert!(may_undo_an_edit(&world));
+fn the_home_knows_what_has_been_edited_since_the_failover() {
+    let mut world = fork_of(equipped(), vec![detach("one")], vec![create_user("other")]);
+    assert!(!may_undo_an_edit(&world));
     world.at(EU).done(inline("Deny"));
     assert!(may_undo_an_edit(&world));
+    assert!(may_undo_an_edit(&fork_of(equipped(), vec![detach("one")], vec![detach("two")])));
+}
+
+#[test]
+fn an_edit_to_one_control_policy_concerns_all_of_them() {
+    let mut world = equipped();
+    world.at(US).done(attach_control("only-sns"));
+    world.settle();
+    let (old, new) = (detach_control("only-sns"), detach_control("FullAWSAccess"));
+    assert!(may_undo_an_edit(&fork_of(world, vec![old], vec![new])));
+}
+
+#[test]
+fn a_new_default_version_does_not_select_a_set_aside_one_with_the_same_number() {
+    let mut world = discarding(vec![new_version("one", false)]);
+    world.at(EU).done(new_version("one", false));
+    let policy = name("one");
+    world.at(EU).done(IdentityChange::SetDefaultPolicyVersion {
+        account: account(),
+        policy,
+        version: 2,
+    });
+    let overlay = overlay(&world, EU);
+    let policy = overlay.identities().policy(account(), &name("one")).expect("exists");
+    assert_eq!(policy.default_version, 1);
+}
+
+#[test]
+fn a_restriction_lasts_until_the_edit_that_lifts_it_has_arrived() {
+    let mut world = discarding(vec![detach("one"), detach("two")]);
+    world.at(EU).done(attach("one"));
+    while world.state(US).identity_record() != world.state(EU).identity_record() {
+        assert!(alice(&overlay(&world, US)).policies.attached.is_empty());
+        assert!(world.deliver_one(EU, US));
+    }
+    assert_eq!(alice(&overlay(&world, US)).policies.attached, [policy_arn("one")].into());
 }

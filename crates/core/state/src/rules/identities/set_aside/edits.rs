@@ -3,10 +3,9 @@
 //! The home makes each edit in the discarded histories too, and sets the results aside in place of
 //! the earlier versions. A row that is then the same in both leaves the list.
 //!
-//! Always true: an edit gives back no access that it wouldn't have given without the failover.
+//! Always true: a version ends only if it equals the current row, or if its successor is listed.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use meridian_model::AccountId;
 
@@ -16,7 +15,7 @@ use crate::draft::Draft;
 use crate::records::identity_changes::IdentityChange;
 use crate::records::ownership::Rank;
 use crate::records::rows::{IdentityRow, IdentityRowId};
-use crate::records::set_aside::{Listing, Origin, Revision, SetAsideId, SetAsideRow};
+use crate::records::set_aside::{Listing, Origin, SetAsideId, SetAsideRow};
 use crate::rules::identities::change_rows;
 use crate::rules::identities::journal::NewRows;
 use crate::tables::identities::{IdentityTable, Kind};
@@ -33,8 +32,8 @@ pub(super) struct Edit<'a> {
 struct Trial {
     /// The state with that history's rows, before the edit.
     overlay: RegionState,
-    /// `None` if that history refuses the edit.
-    written: Option<NewRows>,
+    /// Empty if that history refuses the edit.
+    written: NewRows,
 }
 
 impl Edit<'_> {
@@ -49,17 +48,34 @@ impl Edit<'_> {
         let mut ended = Vec::new();
         for origin in state.set_aside_table().origins(account) {
             let overlay = state.with_rows_of(origin);
-            // Edits go by name, so this one could hit another identity there. An operator who deletes
-            // a namesake to make room for a set-aside role must not lose that role.
-            if self.versions(state).any(|row| has_namesake(overlay.identities(), &row)) {
+            if self.is_ambiguous(state, origin, &overlay) {
                 continue;
             }
             let mut there = Draft::new(&overlay, draft.now);
             let outcome = change_rows(&mut there, self.change);
-            let written = outcome.is_ok().then(|| there.written_identities());
+            let written = if outcome.is_ok() { there.written_identities() } else { NewRows::new() };
             ended.extend(self.revise(draft, account, origin, &Trial { overlay, written }));
         }
         ended
+    }
+
+    /// Returns whether a name or version number in the edit means something else in that history.
+    /// An operator who deletes a namesake to make room for a set-aside role must not lose that role.
+    fn is_ambiguous(&self, state: &RegionState, origin: &Origin, overlay: &RegionState) -> bool {
+        let version = self.named_version(state);
+        let table = state.set_aside_table();
+        version.is_some_and(|id| !table.versions_from(origin, &id).is_empty())
+            || self.versions(state).any(|row| has_namesake(overlay.identities(), &row))
+    }
+
+    fn named_version(&self, state: &RegionState) -> Option<IdentityRowId> {
+        let (IdentityChange::SetDefaultPolicyVersion { account, policy, version }
+        | IdentityChange::DeletePolicyVersion { account, policy, version }) = self.change
+        else {
+            return None;
+        };
+        let policy = state.identities().policy(*account, policy)?;
+        Some(IdentityRowId::PolicyVersion(policy.id.clone(), *version))
     }
 
     /// Returns the written rows as they were before the edit, and as they are now.
@@ -77,13 +93,13 @@ impl Edit<'_> {
         trial: &Trial,
     ) -> Vec<SetAsideId> {
         let state = draft.state;
-        let written_there = trial.written.iter().flat_map(NewRows::keys);
-        let ids: BTreeSet<&IdentityRowId> = self.written.keys().chain(written_there).collect();
+        let ids: BTreeSet<&IdentityRowId> =
+            self.written.keys().chain(trial.written.keys()).collect();
         let mut ended = Vec::new();
         for id in ids {
             let former = state.set_aside_table().versions_from(origin, id);
-            let here = row_after(state, Some(self.written), id);
-            let there = row_after(&trial.overlay, trial.written.as_ref(), id);
+            let here = row_after(state, self.written, id);
+            let there = row_after(&trial.overlay, &trial.written, id);
             let is_equal = there.as_ref().map(|there| merged(there, here.clone())) == here;
             if is_equal {
                 ended.extend(former.iter().map(|row| row.id));
@@ -94,17 +110,16 @@ impl Edit<'_> {
                 continue;
             }
             ended.extend(former.iter().map(|row| row.id));
-            let newest = former.last().map(Arc::as_ref);
-            let lacks_an_edit =
-                trial.written.is_none() || newest.is_some_and(|row| state.may_undo_an_edit(row));
+            let listings = former.iter().map(|row| &row.listing);
+            let newest = listings.max_by_key(|listing| listing.position);
             let listing = Listing {
                 origin: origin.clone(),
                 // A later version that the old home has yet to report must end up on top.
-                position: newest.map_or(0, |row| row.listing.position),
-                at: newest.map_or(draft.now, |row| row.listing.at),
+                position: newest.map_or(0, |listing| listing.position),
+                at: newest.map_or(draft.now, |listing| listing.at),
                 account,
                 row: id.clone(),
-                revision: Some(Revision { rank: self.rank.clone(), lacks_an_edit }),
+                edited_at: Some(self.rank.clone()),
             };
             keep(draft, SetAsideRow::new(listing, there), None);
         }
@@ -112,13 +127,8 @@ impl Edit<'_> {
     }
 }
 
-fn row_after(
-    before: &RegionState,
-    written: Option<&NewRows>,
-    id: &IdentityRowId,
-) -> Option<IdentityRow> {
-    let new = written.and_then(|written| written.get(id));
-    new.map_or_else(|| before.identities().row(id), Clone::clone)
+fn row_after(before: &RegionState, written: &NewRows, id: &IdentityRowId) -> Option<IdentityRow> {
+    written.get(id).map_or_else(|| before.identities().row(id), Clone::clone)
 }
 
 /// Returns whether other set-aside rows can change what an edit does to the access that this row

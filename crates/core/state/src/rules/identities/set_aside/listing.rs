@@ -39,7 +39,7 @@ pub(in crate::rules::identities) fn set_aside(
         }
         let Some(account) = account_of(state, new_rows, id) else { continue };
         let (origin, row) = (origin.clone(), id.clone());
-        let listing = Listing { origin, position, at: draft.now, account, row, revision: None };
+        let listing = Listing { origin, position, at: draft.now, account, row, edited_at: None };
         rows.push(SetAsideRow::new(listing, version));
     }
     if *descent == Descent::AsRecorded && takeover::has_replaced_own_copy(state, new) {
