@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::{KeyId, KeyState, Region, Timestamp};
 
-use crate::records::keys::{KeyRecord, MultiRegion};
+use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus};
 use crate::records::last_copies::{
     Delay, DeletionNotes, Fate, Keys, LAST_COPY_FORMAT, LiveKey, Serial, SetTestimony, Testimony,
     Verdict,
@@ -88,7 +88,19 @@ impl RegionState {
         let open = self.open_questions(key_id);
         let set = self.key(key_id).and_then(|key| key.multi_region.as_ref());
         let has_primary = !open.lacks_primary && set.is_some_and(|it| self.is_region(&it.primary));
-        open.strays.into_iter().filter(|region| has_primary && self.is_region(region)).collect()
+        let possible = open.strays.into_iter().chain(self.requested_replicas(key_id).cloned());
+        possible.filter(|region| has_primary && self.is_region(region)).collect()
+    }
+
+    /// Returns the reserved replicas that this Region may have requested while it was the primary.
+    /// Such a request can arrive after the new primary has given it up and rotated the key.
+    fn requested_replicas(&self, key_id: KeyId) -> impl Iterator<Item = &Region> {
+        let mut terms = self.set_notes(key_id).into_iter().flat_map(|notes| &notes.history);
+        let was_primary = terms.any(|end| end.term.owner.region == *self.region());
+        let set = self.key(key_id).and_then(|key| key.multi_region.as_ref());
+        let replicas = set.filter(|_| was_primary).into_iter().flat_map(|set| &set.replicas);
+        let reserved = replicas.filter(|(_, status)| **status == ReplicaStatus::Reserved);
+        reserved.map(|(region, _)| region).filter(|region| *region != self.region())
     }
 
     /// Returns the answers that count. A Raft group that isn't admitted, or has been replaced,

@@ -154,10 +154,6 @@ impl Set {
         self.was_deleted.values().any(|was_deleted| *was_deleted)
     }
 
-    pub(crate) fn was_deleted_in(&self, region: &Region) -> bool {
-        self.was_deleted.get(region) == Some(&true)
-    }
-
     pub(crate) fn endangers(&self, at: usize) -> bool {
         self.divergence.endangers(at) || self.is_legacy
     }

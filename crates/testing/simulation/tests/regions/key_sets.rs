@@ -165,12 +165,7 @@ impl World {
             Some(DisputeKind::SecondPrimary) => {
                 self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
             }
-            // Its primary was deleted before the key material left, and is now a new replica.
-            Some(DisputeKind::UnknownReplica) => {
-                let mut copies = self.groups.iter().filter_map(|state| Rows::of(state, key_id));
-                copies.any(|rows| !rows.is_complete() && set.was_deleted_in(&rows.set().primary))
-            }
-            None => false,
+            Some(DisputeKind::UnknownReplica) | None => false,
         }
     }
 

@@ -78,6 +78,23 @@ fn a_rotation_waits_for_a_replica_whose_creation_is_still_on_its_way() {
     assert_eq!(rows(&world, AP).encrypting(), version);
 }
 
+#[test]
+fn a_replaced_primary_is_not_deleted_while_its_request_for_a_replica_is_on_its_way() {
+    let (mut world, key_id) = cluster();
+    world.replicate(US, key_id, AP);
+    world.await_answers(US, &[EU]);
+    world.replace(US);
+    world.await_answers(US, &[EU]);
+    world.schedule_deletion(US, key_id);
+    world.let_days_pass(8);
+    assert!(world.groups[US].key(key_id).is_some());
+
+    finish_covered(&mut world);
+    world.let_days_pass(1);
+    assert!(world.groups[US].key(key_id).is_none());
+    assert!(rows(&world, AP).is_usable());
+}
+
 /// Returns Regions in which only a restore of us-east-1 has forgotten the replica.
 fn forgotten_replica() -> (World, KeyId) {
     let (mut world, key_id) = cluster();
