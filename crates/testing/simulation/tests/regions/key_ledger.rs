@@ -136,6 +136,8 @@ pub(crate) struct Set {
     was_deleted: BTreeMap<Region, bool>,
     /// At some time no running Region had the key, so only a restore can have brought it back.
     pub(crate) was_deleted_everywhere: bool,
+    /// The Regions that have destroyed the key without asking the others.
+    pub(crate) deleted_by_old_release: BTreeSet<Region>,
     was_taken_over: bool,
     ciphertexts: Ciphertexts,
     pub(crate) moves: Moves,
@@ -444,6 +446,9 @@ impl KeyLedger {
                 after: after.as_ref(),
                 listed,
             };
+            if after.is_none() && !step.checks_last_copy {
+                set.deleted_by_old_release.insert(region.clone());
+            }
             let moves = set.follow_moves(at, &step);
             set.note_refusal(groups, *key_id);
             if set.was_taken_over && groups.iter().any(|it| it.format() < LAST_COPY_FORMAT) {

@@ -165,7 +165,14 @@ impl World {
             Some(DisputeKind::SecondPrimary) => {
                 self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
             }
-            Some(DisputeKind::UnknownReplica) | None => false,
+            // Version 0.4.0 destroys a former primary even before its key material has left.
+            Some(DisputeKind::UnknownReplica) => {
+                let mut copies = self.groups.iter().filter_map(|state| Rows::of(state, key_id));
+                copies.any(|rows| {
+                    !rows.is_complete() && set.deleted_by_old_release.contains(&rows.set().primary)
+                })
+            }
+            None => false,
         }
     }
 
