@@ -45,6 +45,9 @@ pub(crate) struct Notes {
     /// The credentials that users have deleted in this Region.
     revoked: BTreeSet<Row>,
     listed: u64,
+    /// Since the last agreement, a user has made a change that left no fact, such as attaching a
+    /// policy twice. The number is that of the divergences that had ended by then.
+    unseen_change: Option<usize>,
 }
 
 impl Notes {
@@ -123,6 +126,7 @@ pub(crate) struct Ledger {
     /// The user of each access key. Deleting that user in another history deletes the key too.
     users: BTreeMap<Row, Row>,
     divergence: Divergence,
+    ended_divergences: usize,
     kept: KeptChanges,
     /// The facts that an operator has replaced by putting back a row without them.
     overwritten: BTreeSet<Fact>,
@@ -149,7 +153,11 @@ impl Ledger {
             self.note_put_back(at, state, &choice.put_back);
         }
         let is_under_record = state.identity_record().is_some();
-        for fact in self.copies[at].read_change(state) {
+        let facts = self.copies[at].read_change(state);
+        if facts.is_empty() {
+            self.copies[at].unseen_change = Some(self.ended_divergences);
+        }
+        for fact in facts {
             let earlier = self.entries.get(&fact);
             let entry = Entry {
                 change: self.changes,
@@ -379,7 +387,9 @@ impl Ledger {
 
     /// Notes that all Regions have a record, the same rows and one home.
     pub(crate) fn agree(&mut self, groups: &[RegionState]) -> Result<(), String> {
+        self.ended_divergences += usize::from(self.divergence.allows_listing());
         self.divergence.end();
+        self.copies.iter_mut().for_each(|notes| notes.unseen_change = None);
         let first = &self.copies[0];
         self.overwritten.retain(|fact| match fact.event {
             Event::Deleted => first.shows(fact.row),
@@ -411,6 +421,7 @@ impl Ledger {
         // A copy that has listed a loss may be on the losing side of a later promotion. A row
         // that was put back hides that its changes had been dropped.
         let mut revives_a_loss = restored.listed > 0 || !self.put_back.is_empty();
+        revives_a_loss |= restored.unseen_change.is_some_and(|then| then < self.ended_divergences);
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.
