@@ -171,6 +171,29 @@ fn a_takeover_keeps_a_scheduled_deletion() {
 }
 
 #[test]
+fn a_replica_that_rejoins_after_a_deletion_was_scheduled_counts_for_the_last_copy() {
+    for mut world in clusters(2) {
+        let key_id = world.keys[0];
+        world.schedule_deletion(EU, key_id);
+        world.let_days_pass(8);
+        world.settle().unwrap();
+        world.back_up(US);
+        world.replicate(US, key_id, EU);
+        world.settle().unwrap();
+        wait(&mut world);
+        world.restore(world.backups.len() - 1, 0);
+        world.schedule_deletion(US, key_id);
+        world.admit_and_settle(US).unwrap();
+        assert_eq!(world.groups[US].key(key_id).unwrap().state, KeyState::PendingReplicaDeletion);
+
+        wait(&mut world);
+        world.restore(EU, 0);
+        world.admit_and_settle(EU).unwrap();
+        assert_last_copy_is_kept(&mut world, US);
+    }
+}
+
+#[test]
 fn a_restored_primary_remembers_a_lost_replica_after_the_others_are_deleted() {
     for mut world in clusters(3) {
         world.schedule_deletion(US, world.keys[0]);

@@ -2,6 +2,7 @@
 //!
 //! [`RegionState::verdict`](crate::RegionState::verdict) is the check itself.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -94,26 +95,37 @@ pub(crate) fn note_cancellation(draft: &mut Draft<'_>, key_id: KeyId) {
 }
 
 /// Remembers a new replica's serial, so that the marker of an earlier one can't be taken for its
-/// own.
+/// own. This replaces the notes that storing the set has written, so it has to come afterwards.
 pub(super) fn note_replica(
     draft: &mut Draft<'_>,
     key_id: KeyId,
     region: &Region,
     created_at: Timestamp,
 ) {
-    draft.change_deletion_notes(key_id, |notes| notes.known.add(region, Serial(created_at)));
+    draft.change_deletion_notes(key_id, |notes| {
+        notes.known.add(region, Serial(created_at));
+        notes.written_off.0.remove(region);
+    });
 }
 
 impl KeySet<'_> {
-    /// Remembers the members that this command drops, whatever the reason is.
-    pub(super) fn note_dropped_members(&self, draft: &mut Draft<'_>) {
+    /// Remembers the members that this command drops, whatever the reason is. A key that joins is
+    /// no longer written off, because the user sees it again and may count on it.
+    pub(super) fn note_changed_members(&self, draft: &mut Draft<'_>) {
         let key_id = self.key.key_id;
-        let dropped = || self.state.listed_members(key_id).filter(|from| !self.copy.lists(from));
-        if dropped().next().is_some() {
-            draft.change_deletion_notes(key_id, |notes| {
-                dropped().for_each(|region| notes.known.add(region, Serial::UNKNOWN));
-            });
+        let before: BTreeSet<&Region> = self.state.listed_members(key_id).collect();
+        let now: BTreeSet<&Region> = self.copy.members().filter(|it| *it != self.here()).collect();
+        if before == now {
+            return;
         }
+        draft.change_deletion_notes(key_id, |notes| {
+            for dropped in before.difference(&now) {
+                notes.known.add(dropped, Serial::UNKNOWN);
+            }
+            for joined in now.difference(&before) {
+                notes.written_off.0.remove(*joined);
+            }
+        });
     }
 }
 

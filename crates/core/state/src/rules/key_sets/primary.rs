@@ -45,7 +45,6 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
         }));
     }
     set.add_member(region, ReplicaStatus::Reserved);
-    last_copies::note_replica(draft, key.key_id, region, reserve.created_at);
     set.advance();
     let request = ReplicaRequest {
         account: key.account,
@@ -64,7 +63,9 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
     for to in set.peers().filter(|to| *to != region) {
         set.send(draft, to, Intent::Inform);
     }
-    Ok(set.store(draft))
+    let stored = set.store(draft);
+    last_copies::note_replica(draft, key.key_id, region, reserve.created_at);
+    Ok(stored)
 }
 
 /// Hands the set over to a replica. Retrying while the hand-over is in progress succeeds.

@@ -127,7 +127,7 @@ impl<'a> KeySet<'a> {
             Some(dispute) => draft.put(Row::Dispute(dispute)),
             None => draft.forget_dispute(key_id),
         }
-        self.note_dropped_members(draft);
+        self.note_changed_members(draft);
         let key = self.key_row(draft);
         let SetCopy {
             record,
