@@ -212,6 +212,7 @@ fn an_edit_to_one_control_policy_concerns_all_of_them() {
 fn a_new_default_version_does_not_select_a_set_aside_one_with_the_same_number() {
     let mut world = discarding(vec![new_version("one", false)]);
     world.at(EU).done(new_version("one", false));
+    let shown_before = ids(world.state(EU));
     let policy = name("one");
     world.at(EU).done(IdentityChange::SetDefaultPolicyVersion {
         account: account(),
@@ -221,6 +222,7 @@ fn a_new_default_version_does_not_select_a_set_aside_one_with_the_same_number() 
     let overlay = overlay(&world, EU);
     let policy = overlay.identities().policy(account(), &name("one")).expect("exists");
     assert_eq!(policy.default_version, 1);
+    world.at(EU).refused(put_back(&shown_before));
 }
 
 #[test]

@@ -32,8 +32,9 @@ pub(super) struct Edit<'a> {
 struct Trial {
     /// The state with that history's rows, before the edit.
     overlay: RegionState,
-    /// Empty if that history refuses the edit.
+    /// Empty if that history refuses the edit, or if the edit is ambiguous.
     written: NewRows,
+    is_ambiguous: bool,
 }
 
 impl Edit<'_> {
@@ -47,20 +48,23 @@ impl Edit<'_> {
         };
         let mut ended = Vec::new();
         for origin in state.set_aside_table().origins(account) {
-            let overlay = state.with_rows_of(origin);
-            if self.is_ambiguous(state, origin, &overlay) {
-                continue;
-            }
-            let mut there = Draft::new(&overlay, draft.now);
-            let outcome = change_rows(&mut there, self.change);
-            let written = if outcome.is_ok() { there.written_identities() } else { NewRows::new() };
-            ended.extend(self.revise(draft, account, origin, &Trial { overlay, written }));
+            let trial = self.try_in(draft, origin);
+            ended.extend(self.revise(draft, account, origin, &trial));
         }
         ended
     }
 
+    fn try_in(&self, draft: &Draft<'_>, origin: &Origin) -> Trial {
+        let overlay = draft.state.with_rows_of(origin);
+        let is_ambiguous = self.is_ambiguous(draft.state, origin, &overlay);
+        let mut there = Draft::new(&overlay, draft.now);
+        let is_made = !is_ambiguous && change_rows(&mut there, self.change).is_ok();
+        let written = if is_made { there.written_identities() } else { NewRows::new() };
+        Trial { overlay, written, is_ambiguous }
+    }
+
     /// Returns whether a name or version number in the edit means something else in that history.
-    /// An operator who deletes a namesake to make room for a set-aside role must not lose that role.
+    /// Deleting a namesake to make room for a set-aside role must not delete that role.
     fn is_ambiguous(&self, state: &RegionState, origin: &Origin, overlay: &RegionState) -> bool {
         let version = self.named_version(state);
         let table = state.set_aside_table();
@@ -105,7 +109,10 @@ impl Edit<'_> {
                 ended.extend(former.iter().map(|row| row.id));
                 continue;
             }
-            let needs_listing = !former.is_empty() || depends_on_other_rows(id);
+            // Even an unchanged version gets a new ID, so that a put-back which was chosen before
+            // the edit can't undo it.
+            let needs_listing =
+                !former.is_empty() || (depends_on_other_rows(id) && !trial.is_ambiguous);
             if !needs_listing || !can_be_set_aside(id, there.is_none()) {
                 continue;
             }
