@@ -29,8 +29,8 @@ use crate::users::account;
 #[derive(Default)]
 pub(crate) struct Choice {
     dismissed: Vec<Fact>,
-    /// The set-aside facts that it has overwritten.
-    replaced: Vec<Fact>,
+    /// The facts that it has overwritten.
+    pub(crate) replaced: Vec<Fact>,
     pub(crate) put_back: Vec<Row>,
 }
 

@@ -134,8 +134,6 @@ pub(crate) struct Set {
     is_legacy: bool,
     /// Every Region that has had the key, and whether a user has ever deleted it there.
     was_deleted: BTreeMap<Region, bool>,
-    /// At some time no running Region had the key, so only a restore can have brought it back.
-    pub(crate) was_deleted_everywhere: bool,
     /// The Regions that have destroyed the key without asking the others.
     pub(crate) deleted_by_old_release: BTreeSet<Region>,
     was_taken_over: bool,
@@ -190,7 +188,6 @@ impl Set {
             self.give_up_unheld();
             // Restores can bring the deleted set back, in a different state in each Region.
             if self.copies.iter().all(|copy| copy.rows.is_none()) {
-                self.was_deleted_everywhere = true;
                 self.reconciliations += 1;
             }
             return Vec::new();

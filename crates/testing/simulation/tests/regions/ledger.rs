@@ -55,6 +55,11 @@ impl Notes {
         self.visible.contains(&fact) || self.deleted.contains(&fact.row)
     }
 
+    fn current_facts(&self) -> impl Iterator<Item = Fact> {
+        let deletions = self.deleted.iter().map(|row| row.with(Event::Deleted));
+        self.visible.iter().copied().chain(deletions)
+    }
+
     fn shows(&self, row: Row) -> bool {
         self.visible.contains(&row.with(Event::Created))
     }
@@ -146,9 +151,13 @@ impl Ledger {
     }
 
     /// Notes a user's change that `at` has just committed.
-    pub(crate) fn change(&mut self, at: usize, state: &RegionState, choice: &Choice) {
+    pub(crate) fn change(&mut self, at: usize, state: &RegionState, mut choice: Choice) {
         self.changes += 1;
-        self.kept.note_choice(choice, self.changes, state);
+        // A user may have repeated a dropped change, so that only the current row shows it.
+        let current = self.copies[at].current_facts();
+        let replaced: Vec<Fact> = current.filter(|it| choice.put_back.contains(&it.row)).collect();
+        choice.replaced.extend(replaced);
+        self.kept.note_choice(&choice, self.changes, state);
         if !choice.put_back.is_empty() {
             self.note_put_back(at, state, &choice.put_back);
         }

@@ -65,15 +65,18 @@ impl World {
         }
     }
 
-    /// A restore can bring back a deleted key set in an older state. The Regions then continue
-    /// without the later changes, which are left only in other Regions' backups.
+    /// A user can delete the keys that have a set's last changes, while a restore brings back an
+    /// older one. The Regions then continue without those changes, which only backups still have.
     pub(crate) fn note_abandoned_backups(&mut self) {
         let sets = self.key_ledger.sets.iter();
-        for (key_id, _) in sets.filter(|(_, set)| set.was_deleted_everywhere) {
+        for (key_id, _) in sets.filter(|(_, set)| set.has_deleted_key()) {
             let agreed = self.groups.iter().find_map(|state| state.set_copy(*key_id));
             let Some(agreed) = agreed else { continue };
             for (number, Saved { state, .. }) in self.backups.iter().enumerate() {
-                if state.set_copy(*key_id).is_some_and(|it| it.record.replaces(&agreed.record)) {
+                let Some(saved) = state.set_copy(*key_id) else { continue };
+                let has_lost_version =
+                    saved.versions.keys().any(|id| !agreed.versions.contains_key(id));
+                if has_lost_version || saved.record.replaces(&agreed.record) {
                     self.fault_model.abandon_backup(state.region().clone(), number);
                 }
             }

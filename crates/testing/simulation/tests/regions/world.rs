@@ -301,7 +301,7 @@ impl World {
             for listed in &set_aside {
                 choice.add(listed, &command.op, &written);
             }
-            self.ledger.change(at, state, &choice);
+            self.ledger.change(at, state, choice);
         } else if has_listed || identity_changes != state.identities().changes() {
             let source = self.source_of_rows(&command.op);
             self.ledger.observe(at, state, Cause { had_record, source }, tier);
