@@ -210,7 +210,12 @@ fn an_edit_to_one_control_policy_concerns_all_of_them() {
 
 #[test]
 fn a_new_default_version_does_not_select_a_set_aside_one_with_the_same_number() {
-    let mut world = discarding(vec![new_version("one", false)]);
+    let mut world = discarding(vec![IdentityChange::CreatePolicyVersion {
+        account: account(),
+        policy: name("one"),
+        document: "allows everything".into(),
+        set_as_default: false,
+    }]);
     world.at(EU).done(new_version("one", false));
     let shown_before = ids(world.state(EU));
     let policy = name("one");
