@@ -172,7 +172,7 @@ def test_putting_everything_back_undoes_no_later_revocation(tmp_path):
         keys = {name: new_administrator(iam, name) for name in ("early", "late")}
 
         def detach(name):
-            new_home.detach_user_policy(UserName=name, PolicyArn=ADMINISTRATOR)
+            return new_home.detach_user_policy(UserName=name, PolicyArn=ADMINISTRATOR)
 
         with cut_off(us, eu, after_promotion=lambda: eventually(lambda: detach("early"))):
             for name in keys:

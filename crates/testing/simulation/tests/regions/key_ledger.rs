@@ -211,11 +211,10 @@ impl Set {
         dropped: &[Change],
         step: &Transition<'_>,
     ) -> Result<(), String> {
-        let is_shared = |loss: &LostChangeKind| !matches!(loss, LostChangeKind::Deletion(_));
         // A replica without its key material cannot pass on the changes that it has heard of.
         if !self.divergence.allows_listing()
             && step.before.is_complete()
-            && step.listed.iter().any(is_shared)
+            && step.listed.iter().any(|loss| self.needs_divergence(loss))
         {
             return Err(format!("lists {:?}, but nothing has diverged", step.listed));
         }
@@ -241,6 +240,13 @@ impl Set {
             self.entries.entry(change).and_modify(|entry| entry.needs_listing = false);
         }
         Ok(())
+    }
+
+    /// A deletion isn't shared. A change that a restore has left only in an unfinished replica is
+    /// really lost, even if that replica is complete by the time it finds out.
+    fn needs_divergence(&self, loss: &LostChangeKind) -> bool {
+        let entry = Change::listed_as(loss).and_then(|change| self.entries.get(&change));
+        !matches!(loss, LostChangeKind::Deletion(_)) && entry.is_none_or(|entry| !entry.is_at_risk)
     }
 
     /// An enabled key must have all versions in its own history.
