@@ -1,6 +1,6 @@
 //! What has happened to the copies of a key set, or of the identities, since they last agreed.
 //!
-//! A forced promotion must win against every other copy. The one exception is a takeover that it
+//! A forced promotion must win against every other copy. The one exception is a rival that it
 //! doesn't know of, if the promoted Region's clock isn't past the earlier promotions and takeovers.
 
 use std::time::Duration;
@@ -16,7 +16,8 @@ pub(crate) struct Divergence {
     allows_listing: bool,
     /// The Region that an operator has promoted by force.
     promoted: Option<usize>,
-    has_takeover: bool,
+    /// There has been a takeover, or a promotion that the status or an admission asked for.
+    has_rival: bool,
     /// The time on the promoted Region's clock in the latest promotion.
     promoted_at: Timestamp,
     /// The end of the time that the promotions before it, and all takeovers, need.
@@ -37,9 +38,9 @@ impl Divergence {
         self.promoted.is_some()
     }
 
-    /// Returns whether a takeover may outrank the forced promotion.
+    /// Returns whether a rival may outrank the forced promotion.
     pub(crate) fn is_close_race(&self) -> bool {
-        self.is_forced() && self.has_takeover && self.promoted_at <= self.busy_until
+        self.is_forced() && self.has_rival && self.promoted_at <= self.busy_until
     }
 
     /// Returns whether the forced promotion may set aside a change that `at` makes now.
@@ -53,12 +54,14 @@ impl Divergence {
         if is_forced || self.is_forced() {
             self.promoted = Some(at);
             self.allow_listing();
+        } else {
+            self.has_rival = true;
         }
     }
 
     pub(crate) fn take_over(&mut self) {
         self.allow_listing();
-        self.has_takeover = true;
+        self.has_rival = true;
         self.busy_until = self.busy_until.plus(PROMOTION_GAP);
     }
 

@@ -10,8 +10,9 @@
 //! - An acknowledged change may be dropped only if it is *at risk*.
 //! - The same command must list the drop. Of several periods, it lists only the last. A rotation
 //!   may have been listed earlier instead, because the new copy can know its material by then.
-//! - Nothing may be listed unless the copies have diverged since they last agreed, or a backup was
-//!   restored that has a lost change, or is older than a divergence's end or the set's deletion.
+//! - A change that isn't at risk may be listed only if the copies have diverged since they last
+//!   agreed, or a backup was restored that has a lost change, or is older than a divergence's end
+//!   or the set's deletion.
 //!
 //! A change is at risk in these cases:
 //!
