@@ -60,6 +60,10 @@ impl Notes {
         self.visible.iter().copied().chain(deletions)
     }
 
+    fn has_only_session_keys(&self) -> bool {
+        self.visible.iter().all(|fact| matches!(fact.row, Row::SessionKey(_)))
+    }
+
     fn shows(&self, row: Row) -> bool {
         self.visible.contains(&row.with(Event::Created))
     }
@@ -242,6 +246,7 @@ impl Ledger {
         let new = state.lost_identities().rev().take_while(|loss| loss.number > known);
         let listed: Vec<u32> = new.map(|loss| number_in(&loss.lost.name)).collect();
         self.copies[at].listed += listed.len() as u64;
+        let was_empty = self.copies[at].has_only_session_keys();
         let dropped = self.read_drops(at, state, &listed, cause);
         let notes = &self.copies[at];
         if let Some(row) = notes.revoked.iter().find(|row| notes.shows(**row)) {
@@ -258,7 +263,10 @@ impl Ledger {
             self.violations.push(format!("{region} lists {listed:?}, but nothing has diverged"));
         }
         for fact in dropped {
-            if self.overwritten.contains(&fact) {
+            // The old release leaves no trace of a deletion. A Region that it has left without any
+            // identities can't tell them from ones that it has never had.
+            let is_legacy = self.entries.get(&fact).is_some_and(|entry| !entry.is_under_record);
+            if self.overwritten.contains(&fact) || (was_empty && is_legacy) {
                 continue;
             }
             self.kept.note_drop(at, fact);

@@ -156,12 +156,6 @@ impl World {
             // Before the cluster's first day, its certificates aren't valid.
             world.let_days_pass(32);
         }
-        if kind.has_plans() && world.has(Feature::Upgrade) {
-            // Like a real first administrator. Without any user, an old home can't tell whether it
-            // has deleted the rows that a takeover brings, or has never had them.
-            world.create_user(0);
-            world.settle().unwrap();
-        }
         if kind.has_plans() {
             world.begin_plans(seed);
         }
