@@ -73,6 +73,10 @@ pub const SET_ASIDE_ORIGINS: usize = 8;
 /// Remembered decisions about set-aside rows; the oldest are dropped.
 pub const SET_ASIDE_DECISIONS: usize = 100_000;
 
+/// Released roles that a standby remembers. Beyond that, it leaves the pairing when it hears of a
+/// key that it doesn't have, so that an owner can't fill its state with invented ones.
+pub const UNSETTLED_ROLES: usize = 100_000;
+
 /// Markers of destroyed multi-Region keys; the oldest are dropped.
 pub const DELETION_MARKERS: usize = 100_000;
 

@@ -234,6 +234,10 @@ impl RegionState {
         self.tables.unsettled.range(roles).map(|(_, role)| *role)
     }
 
+    pub(crate) fn unsettled_count(&self) -> usize {
+        self.tables.unsettled.len()
+    }
+
     pub(crate) fn is_unsettled(&self, owner: &Region, role: Role) -> bool {
         self.tables.unsettled.contains(&(owner.clone(), role))
     }

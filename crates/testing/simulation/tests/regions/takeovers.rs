@@ -231,6 +231,25 @@ fn an_owner_waits_for_a_copy_that_its_restored_standby_had_taken_over_and_handed
 }
 
 #[test]
+fn a_standby_skips_a_key_that_was_released_before_it_got_its_replica() {
+    let mut world = paired(1, false);
+    let key_id = world.keys[0];
+    world.schedule_deletion(STANDBY, key_id);
+    world.let_days_pass(8);
+    world.hand_over(OWNER, key_id, THIRD);
+    world.await_answers(OWNER, &[STANDBY]);
+    world.replicate(OWNER, key_id, STANDBY);
+    world.await_answers(OWNER, &[STANDBY]);
+    world.answer_requests();
+    world.move_released_role();
+    assert_eq!(set(&world, OWNER, key_id).primary, world.region(THIRD));
+
+    world.replace(OWNER);
+    world.finish().unwrap();
+    assert_eq!(world.primaries(key_id), [THIRD]);
+}
+
+#[test]
 fn a_late_mandate_lets_a_region_fetch_the_identities_that_it_has_refused() {
     let mut world = paired(0, true);
     world.enable(STANDBY, THIRD, false);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_model::{KeyId, OriginType, Region, ServiceError};
 
 use crate::draft::Draft;
+use crate::quotas::UNSETTLED_ROLES;
 use crate::records::epoch::Epoch;
 use crate::records::keys::KeyRecord;
 use crate::records::plans::{
@@ -129,12 +130,19 @@ fn may_take_over(state: &RegionState, owner: &Region) -> bool {
 
 /// Excludes a role from takeovers until the next matching offer of its owner.
 pub(super) fn unsettle(draft: &mut Draft<'_>, owner: &Region, role: Role) {
+    let state = draft.state;
     let exists = match role {
         Role::IdentityHome => true,
-        Role::Primary(key_id) => draft.state.key(key_id).is_some(),
+        Role::Primary(key_id) => state.key(key_id).is_some(),
     };
-    if exists && may_take_over(draft.state, owner) {
+    // A key that was just deleted here counts too, because it can be back before it moves.
+    if !may_take_over(state, owner) || !(exists || state.has_rules_of_format_16()) {
+        return;
+    }
+    if exists || state.unsettled_count() < UNSETTLED_ROLES {
         draft.put(Row::Unsettled((owner.clone(), role)));
+    } else {
+        leave(draft, owner);
     }
 }
 
