@@ -72,7 +72,7 @@ pub(crate) fn put_back(ids: &[SetAsideId]) -> IdentityChange {
     IdentityChange::DecideSetAside(SetAsideChoice { put_back, ..SetAsideChoice::default() })
 }
 
-fn dismiss(ids: &[SetAsideId]) -> IdentityChange {
+pub(crate) fn dismiss(ids: &[SetAsideId]) -> IdentityChange {
     let dismiss = ids.iter().copied().collect();
     IdentityChange::DecideSetAside(SetAsideChoice { dismiss, ..SetAsideChoice::default() })
 }

@@ -4,12 +4,13 @@ use meridian_model::EntityKind;
 use meridian_state::records::accounts::{AccountChange, ControlPolicyRecord};
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{IdentityChange, Membership, OidcProviderUpdate};
+use meridian_state::records::rows::IdentityRowId;
 use meridian_state::{Op, RegionState};
 
 use crate::identity_regions::{ALL, EU, US, World, deactivate};
 use crate::identity_world::*;
 use crate::set_aside::{
-    alice, assert_listed_everywhere, cluster, fork_of, ids, inline, join_admins, put_back,
+    alice, assert_listed_everywhere, cluster, dismiss, fork_of, ids, inline, join_admins, put_back,
 };
 
 const PROVIDER: &str = "login.example.com";
@@ -208,14 +209,28 @@ fn an_edit_to_one_control_policy_concerns_all_of_them() {
     assert!(may_undo_an_edit(&fork_of(world, vec![old], vec![new])));
 }
 
-#[test]
-fn a_new_default_version_does_not_select_a_set_aside_one_with_the_same_number() {
-    let mut world = discarding(vec![IdentityChange::CreatePolicyVersion {
+fn other_version() -> IdentityChange {
+    IdentityChange::CreatePolicyVersion {
         account: account(),
         policy: name("one"),
         document: "allows everything".into(),
         set_as_default: false,
-    }]);
+    }
+}
+
+#[test]
+fn a_new_version_does_not_overwrite_an_undecided_one_with_the_same_number() {
+    let mut world = discarding(vec![other_version()]);
+    let home = world.state(EU);
+    let policy = home.set_aside().find(|row| matches!(row.listing.row, IdentityRowId::Policy(_)));
+    let policy = policy.expect("listed").id;
+    world.at(EU).done(dismiss(&[policy]));
+    assert_left_after(world, vec![(new_version("one", true), 1)]);
+}
+
+#[test]
+fn a_new_default_version_does_not_select_a_set_aside_one_with_the_same_number() {
+    let mut world = discarding(vec![other_version()]);
     world.at(EU).done(new_version("one", false));
     let shown_before = ids(world.state(EU));
     let policy = name("one");

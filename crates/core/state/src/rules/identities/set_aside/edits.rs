@@ -66,20 +66,26 @@ impl Edit<'_> {
     /// Returns whether a name or version number in the edit means something else in that history.
     /// Deleting a namesake to make room for a set-aside role must not delete that role.
     fn is_ambiguous(&self, state: &RegionState, origin: &Origin, overlay: &RegionState) -> bool {
-        let version = self.named_version(state);
-        let table = state.set_aside_table();
-        version.is_some_and(|id| !table.versions_from(origin, &id).is_empty())
+        let version = self.policy_version_in(overlay.identities());
+        let mut listed =
+            version.iter().flat_map(|id| state.set_aside_table().versions_from(origin, id));
+        listed.any(|row| row.version.is_some())
             || self.versions(state).any(|row| has_namesake(overlay.identities(), &row))
     }
 
-    fn named_version(&self, state: &RegionState) -> Option<IdentityRowId> {
-        let (IdentityChange::SetDefaultPolicyVersion { account, policy, version }
-        | IdentityChange::DeletePolicyVersion { account, policy, version }) = self.change
-        else {
-            return None;
+    /// Returns the policy version that the edit would select, delete or create.
+    fn policy_version_in(&self, identities: &IdentityTable) -> Option<IdentityRowId> {
+        let (account, name, number) = match self.change {
+            IdentityChange::SetDefaultPolicyVersion { account, policy, version }
+            | IdentityChange::DeletePolicyVersion { account, policy, version } => {
+                (account, policy, Some(*version))
+            }
+            IdentityChange::CreatePolicyVersion { account, policy, .. } => (account, policy, None),
+            _ => return None,
         };
-        let policy = state.identities().policy(*account, policy)?;
-        Some(IdentityRowId::PolicyVersion(policy.id.clone(), *version))
+        let policy = identities.policy(*account, name)?;
+        let number = number.unwrap_or_else(|| policy.newest_version.saturating_add(1));
+        Some(IdentityRowId::PolicyVersion(policy.id.clone(), number))
     }
 
     /// Returns the written rows as they were before the edit, and as they are now.
