@@ -3,6 +3,7 @@
 use meridian_model::{KeyId, KeyState};
 use meridian_state::ReplicaStatus;
 use meridian_state::operator::advice::{Advice, UnknownReplicas};
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 
 use crate::fault_model::Tier;
 use crate::key_rows::Rows;
@@ -179,4 +180,55 @@ fn a_rotation_waits_for_such_a_replica_after_its_primary_was_recovered() {
 
     finish_covered(&mut world);
     assert_eq!(rows(&world, AP).encrypting(), version);
+}
+
+#[test]
+fn a_rotation_does_not_wait_for_a_deleted_key_that_only_a_replica_still_expects() {
+    let mut world = World::of(Kind::Runbook, 3, true);
+    world.create_key(US);
+    let key_id = world.keys[0];
+    world.replicate(US, key_id, EU);
+    world.settle().unwrap();
+    world.replicate(US, key_id, AP);
+    world.await_answers(US, &[AP]);
+    world.trim(AP, EU);
+    world.await_answers(AP, &[EU]);
+    world.schedule_deletion(AP, key_id);
+    world.let_days_pass(8);
+    world.await_answers(US, &[AP]);
+    world.trim(US, EU);
+    world.rotate(US, key_id);
+
+    finish_covered(&mut world);
+    assert_eq!(rows(&world, EU).rotations.len(), 1);
+}
+
+#[test]
+fn the_status_leads_out_of_a_replica_whose_former_primary_the_old_release_has_destroyed() {
+    let mut world = World::unconfigured(Kind::CarefulWithPlans, 3, true);
+    world.formats.fill(OWNERSHIP_FORMAT);
+    world.start();
+    world.create_key(US);
+    let key_id = world.keys[0];
+    world.replicate(US, key_id, EU);
+    world.settle().unwrap();
+    world.enable(US, EU, false);
+    world.pair(US).unwrap();
+    world.settle().unwrap();
+    world.cuts.insert((US, AP));
+    world.replicate(US, key_id, AP);
+    world.await_answers(US, &[EU]);
+    world.replace(US);
+    world.settle().unwrap();
+    world.schedule_deletion(US, key_id);
+    world.let_days_pass(8);
+    world.all().for_each(|at| world.upgrade(at));
+    world.settle().unwrap();
+    world.cuts.clear();
+    world.exchange(US, AP, 64).unwrap();
+    world.replicate(EU, key_id, US);
+    world.await_answers(EU, &[US]);
+
+    finish_covered(&mut world);
+    assert_eq!(world.primaries(key_id), [EU]);
 }

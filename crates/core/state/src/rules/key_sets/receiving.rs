@@ -144,7 +144,9 @@ impl KeySet<'_> {
             self.open.strays.insert(from.clone());
         }
         let is_replaced = self.compare(draft, from, report);
-        self.open.lacks_primary &= from != self.copy.primary();
+        if from == self.copy.primary() {
+            self.open.lacks_primary = self.is_abandoned_by(from, theirs);
+        }
 
         let has_published = self.is_owned() && self.hear_member(draft, from, theirs);
         if self.open.strays.contains(from) && !self.is_primary() {
@@ -196,12 +198,23 @@ impl KeySet<'_> {
         // the next pairing. A restored primary has to hear from the members of its new copy.
         let tells_all = was_primary || (self.is_primary() && !self.copy.is_handed_over());
         for to in self.peers().filter(|to| *to != from) {
-            let is_new_stray = !self.copy.lists(to) && !strays.contains(to);
-            if tells_all || is_new_stray || to == self.copy.primary() {
+            // A stray that is deleted tells only its primary, so each new copy asks it again.
+            let is_unasked = !strays.contains(to) || self.state.has_rules_of_format_16();
+            let is_in_question = !self.copy.lists(to) && is_unasked;
+            if tells_all || is_in_question || to == self.copy.primary() {
                 self.send(draft, to, Intent::Inform);
             }
         }
         true
+    }
+
+    /// Returns whether this replica waits for key material from a primary that has moved on without
+    /// it. No signature would help, because the new primary sends nothing here.
+    fn is_abandoned_by(&self, primary: &Region, theirs: &SetCopy) -> bool {
+        self.state.has_rules_of_format_16()
+            && !self.copy.missing.is_empty()
+            && !theirs.lists(self.here())
+            && self.open.newer.get(primary).is_some_and(|newer| !newer.is_trusted)
     }
 
     fn is_outranked_by(&self, from: &Region, report: &SetReport) -> bool {
