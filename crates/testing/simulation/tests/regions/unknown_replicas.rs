@@ -1,9 +1,9 @@
 //! Replicas that a replaced primary has created, and that its successor doesn't know.
 
 use meridian_model::{KeyId, KeyState};
-use meridian_state::ReplicaStatus;
 use meridian_state::operator::advice::{Advice, UnknownReplicas};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
+use meridian_state::{Op, ReplicaStatus};
 
 use crate::fault_model::Tier;
 use crate::key_rows::Rows;
@@ -191,7 +191,7 @@ fn a_rotation_does_not_wait_for_a_deleted_key_that_only_a_replica_still_expects(
     world.settle().unwrap();
     world.replicate(US, key_id, AP);
     world.await_answers(US, &[AP]);
-    world.trim(AP, EU);
+    world.commit(AP, Op::AskForKeySets(vec![key_id]));
     world.await_answers(AP, &[EU]);
     world.schedule_deletion(AP, key_id);
     world.let_days_pass(8);
