@@ -67,6 +67,9 @@ def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_p
         wait_until(lambda: us.status()["links"][0]["incoming"]["connected"], "the admitted link")
         us.await_output("this Region runs on a copy of older data")
         us.await_output(DATA_LOSS)
+        # The admission can't arrive over the stopped link.
+        eu.command("region", "resume", "--yes")
+        wait_until(lambda: error_of(eu.kms().list_keys) is None, "service without the admission")
         assert not eu.accepts(key)
 
 
@@ -116,6 +119,7 @@ def test_a_third_region_that_passes_on_the_old_history_does_not_undo_a_deactivat
         west.start(1)
         admit = ["region", "admit", WEST, f"--ticket={west.status()['recovery']['ticket']}"]
         us.command(*admit)
+        west.command("region", "resume", "--yes")  # the Region that is down can't admit it
         eventually(lambda: west.client("iam").get_user(UserName="user-9"))
         us.kill(1)
         eu.start(1)

@@ -44,10 +44,10 @@ impl Scheduler {
     pub(super) async fn run_catch_up(&self) {
         loop {
             // A new cluster can take a while to link its Regions, but has no outdated data.
-            let has_earlier_data = self.node.state().began_at().is_some();
+            let linked_before = linked_regions(&self.node.state());
             self.await_usable_state().await;
             let catching_up = async {
-                self.catch_up(has_earlier_data).await;
+                self.catch_up(&linked_before).await;
                 std::future::pending::<()>().await;
             };
             tokio::select! {
@@ -83,7 +83,7 @@ impl Scheduler {
     }
 
     /// Returns once this Region has caught up with all others, which may be long after it serves.
-    async fn catch_up(&self, has_earlier_data: bool) {
+    async fn catch_up(&self, linked_before: &BTreeSet<Region>) {
         self.node.relink().await;
         let start = self.node.start();
         let mut others = self.node.cluster_regions().regions;
@@ -98,8 +98,8 @@ impl Scheduler {
                 () = self.await_serving_member() => {}
             }
             start.enter(Stage::Serving);
-            let missed = start.behind();
-            if has_earlier_data && !missed.is_empty() {
+            let missed = &start.behind() & linked_before;
+            if !missed.is_empty() {
                 let regions = missed.iter().map(Region::as_str).collect::<Vec<_>>().join(", ");
                 tracing::warn!(regions, "serving requests before catching up with other Regions");
             }
@@ -236,6 +236,12 @@ impl Scheduler {
                 applied.wait_for(|_| self.node.state().cursor(region).last_applied >= *last).await;
         }
     }
+}
+
+/// Returns the Regions from which a message has ever arrived.
+fn linked_regions(state: &RegionState) -> BTreeSet<Region> {
+    let known = state.identities().regions().into_iter().flat_map(|known| &known.regions);
+    known.filter(|region| state.cursor(region).last_applied > 0).cloned().collect()
 }
 
 fn has_access_messages(state: &RegionState, from: &Region, backlog: &Backlog) -> bool {
