@@ -31,6 +31,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if not (item.get_closest_marker("slow") or item.get_closest_marker("timed")):
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
+        elif "cluster" in item.fixturenames:
+            # Otherwise every worker starts twelve nodes for a test or two, and they starve.
+            item.add_marker(pytest.mark.xdist_group("twelve_nodes"))
 
 
 @pytest.hookimpl(tryfirst=True)
