@@ -58,7 +58,10 @@ url = os.environ["MERIDIAN_ENDPOINT"]
 fault = ["fault", "add", "partition", "--between", "{US}", "{WEST}", "--for=1m"]
 subprocess.run([os.environ["MERIDIAN_BIN"], *fault, "--endpoint", url], check=True)
 def is_protected():
-    regions = json.load(urllib.request.urlopen(url + "/readyz"))["regions"]
+    try:
+        regions = json.load(urllib.request.urlopen(url + "/readyz"))["regions"]
+    except urllib.error.HTTPError:  # on a busy machine, a node can be unready for a moment
+        return True
     [nodes] = [it["nodes"] for it in regions if it["region"] == "{US}"]
     return any(node["failover"]["protected"] for node in nodes)
 while is_protected():
