@@ -22,7 +22,7 @@ SPEED = 5
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """One process runs all tests of a file, in their order. Only slow ones are spread.
+    """One process runs all tests of a file, in their order. Slow ones are spread, unless they use the shared cluster.
 
     Files with processes of their own are first, so that no idle cluster takes processor time from them.
     """
