@@ -40,7 +40,9 @@ impl NodeContext {
         let claim = self.claim(caller, Lane::Outboxes);
         self.backlog().release(&self.state());
         if claim.require_room().is_err() {
-            Box::pin(self.trim_stalled_outboxes()).await?;
+            // The caller's own change hasn't been proposed, so its outcome is known even if that of
+            // the trim isn't. The next throttled call trims again.
+            let _trimmed = Box::pin(self.trim_stalled_outboxes()).await;
             let message = "Too many of your changes are still waiting to be replicated. Try again \
                            in a minute.";
             return Err(ServiceError::new(ErrorCode::Throttling, message).into());
