@@ -67,6 +67,7 @@ def credentials(issued):
     }
 
 
+@pytest.mark.timed
 def test_an_application_with_kms_s3_and_sqs_survives_a_lost_region(moto, tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_ENDPOINT_URL", moto)
     application = [sys.executable, chaos_runs.EXAMPLES / "orders_with_s3_and_sqs.py"]

@@ -38,14 +38,14 @@ impl Tier {
 pub(super) enum Lane {
     /// The build, and then tests that keep processors busy and have deadlines.
     Busy,
-    /// Steps that mostly wait: for downloads during the build, and then for containers. They
-    /// share a lane because two clusters in containers would starve each other.
+    /// Steps that mostly wait, such as for downloads during the build.
     Waiting,
     /// Computations without deadlines. They have the lowest priority, and use the processor time
     /// that the other lanes leave.
     Background,
     /// Begins when all other lanes have ended. Steps that judge durations belong here: an image
-    /// build or an installation can hold up every fsync on the disk.
+    /// build or an installation can hold up every fsync on the disk. So do clusters in containers,
+    /// which together get no more CPU time than a single busy process beside them.
     Last,
 }
 

@@ -296,7 +296,7 @@ pub(super) static ALL: &[Step] = &[
     Step {
         name: "compose",
         tier: Extended,
-        lane: Waiting,
+        lane: Last,
         needs: Some("build-all"),
         about: "three Regions in containers: lost nodes and Regions, and stolen secrets",
         advice: AFTER_PYTHON,
@@ -332,7 +332,7 @@ pub(super) static ALL: &[Step] = &[
     Step {
         name: "runbook",
         tier: Extended,
-        lane: Waiting,
+        lane: Last,
         needs: Some("build-all"),
         about: "the commands of the runbook for disasters, in containers",
         advice: AFTER_PYTHON,
