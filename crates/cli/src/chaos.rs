@@ -6,6 +6,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use meridian_chaos_run::{RunArguments, automatic_text, built_in_scenarios, scenario_text};
 use meridian_node::node::Termination;
+use meridian_reports::checks::Verdict;
 use meridian_reports::report::PAGE_FILE;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -16,13 +17,16 @@ use crate::output::{Console, Output, Table};
 
 /// Exit code of a run that has failed.
 const FAILED: u8 = 1;
+/// Exit code of a run whose observations allow two readings.
+const INCONCLUSIVE: u8 = 3;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a failure scenario against your application and write a report.
     ///
-    /// The run fails if a check fails, a limit is exceeded, your application fails, or a fault has
-    /// no effect.
+    /// The command exits with 0 if the test has passed, with 1 if it has failed, and with 3 if it
+    /// is inconclusive. The report then says what would settle it, which is usually --probe or
+    /// --check.
     Run(Box<RunArguments>),
     /// List the built-in scenarios.
     List,
@@ -72,7 +76,11 @@ async fn run(arguments: &RunArguments, console: Console) -> Result<Output> {
     let report = meridian_chaos_run::run(arguments, &|text| console.note(text), &interrupt).await?;
     let text = format!("{report}Report: {}\n", arguments.out.join(PAGE_FILE).display());
     let output = Output::new(&report, text)?;
-    Ok(if report.passed { output } else { output.with_exit_code(FAILED) })
+    Ok(match report.result {
+        Verdict::Passed => output,
+        Verdict::Inconclusive => output.with_exit_code(INCONCLUSIVE),
+        Verdict::Failed => output.with_exit_code(FAILED),
+    })
 }
 
 fn list() -> Result<Output> {

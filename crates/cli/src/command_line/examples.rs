@@ -153,7 +153,8 @@ const EXAMPLES: &[(&str, &str)] = &[
         "--nodes us-east-1=http://10.0.1.1:7600,http://10.0.1.2:7600 \
          --nodes eu-west-1=http://10.0.2.1:7600,http://10.0.2.2:7600",
     ),
-    ("chaos run", "region-lost -- python app.py"),
+    ("chaos run", "aws-outage -- python app.py"),
+    ("chaos run", "region-lost --probe http://127.0.0.1:8080/job --check ./read-all -- ./app"),
     ("chaos run", "my-scenario.toml --endpoint http://127.0.0.1:7600"),
     ("chaos list", ""),
     ("chaos show", "region-lost"),

@@ -4,20 +4,21 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use meridian_reports::report::{ApplicationRun, seconds};
-use meridian_system::shown_text::word_without_credentials;
 use meridian_system::time_text::millis;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::probes::Log;
-use crate::programs::{Group, Output, failure};
+use crate::programs::{Group, NAME_WORDS, Output, Program, Stop, failure, shown};
 
 /// Minimum time between two starts.
 const START_INTERVAL: Duration = Duration::from_millis(200);
-/// Time from SIGTERM to SIGKILL.
-const GRACE: Duration = Duration::from_secs(3);
 /// Number of failures whose times are kept.
 const FAILURES_MAX: usize = 10;
+
+/// Each asks for a restart, and is dropped when the application has stopped.
+pub(crate) type Restarts = mpsc::Receiver<oneshot::Sender<()>>;
 
 pub(crate) struct Application<'a> {
     command: &'a [OsString],
@@ -26,42 +27,57 @@ pub(crate) struct Application<'a> {
     record: ApplicationRun,
     /// The output at the time of the first failure.
     first_failure: Option<String>,
+    /// True if it has ignored SIGTERM for too long.
+    pub(crate) was_killed: bool,
 }
 
 impl<'a> Application<'a> {
     pub(crate) fn new(command: &'a [OsString], group: Group) -> Self {
-        let words: Vec<_> =
-            command.iter().map(|word| word_without_credentials(&word.to_string_lossy())).collect();
-        let record = ApplicationRun { command: words.join(" "), ..ApplicationRun::default() };
-        Self { command, group, output: Output::default(), record, first_failure: None }
+        let words: Vec<_> = command.iter().map(|word| word.to_string_lossy()).collect();
+        let record =
+            ApplicationRun { command: shown(&words, NAME_WORDS), ..ApplicationRun::default() };
+        let output = Output::default();
+        Self { command, group, output, record, first_failure: None, was_killed: false }
     }
 
     /// Runs the command again and again, until `end`.
-    pub(crate) async fn run(&mut self, log: &Log<'_>, end: &CancellationToken) {
+    pub(crate) async fn run(
+        &mut self,
+        log: &Log<'_>,
+        mut restarts: Restarts,
+        end: &CancellationToken,
+    ) {
         while !end.is_cancelled() {
             let next_start = Instant::now() + START_INTERVAL;
             self.record.starts += 1;
-            let ending = match self.group.spawn(self.command, &self.output) {
-                Ok(mut program) => {
-                    let Some(ending) = end.run_until_cancelled(program.wait()).await else {
-                        self.group.terminate();
-                        let _any_status = timeout(GRACE, program.wait()).await;
-                        return;
-                    };
-                    ending
-                }
-                Err(error) => Err(error),
-            };
-            self.note_end(failure(ending), log);
+            match self.group.spawn(self.command, &self.output) {
+                Ok(mut program) => tokio::select! {
+                    ending = program.wait() => match failure(ending) {
+                        None => self.record.completed += 1,
+                        Some(failure) => self.note_failure(&failure, log),
+                    },
+                    () = end.cancelled() => self.stop(program, log).await,
+                    Some(_stopped) = restarts.recv() => self.stop(program, log).await,
+                },
+                Err(error) => self.note_failure(&format!("could not run: {error}"), log),
+            }
             end.run_until_cancelled(sleep_until(next_start)).await;
         }
     }
 
-    fn note_end(&mut self, failure: Option<String>, log: &Log<'_>) {
-        let Some(failure) = failure else {
-            self.record.completed += 1;
-            return;
-        };
+    /// Ends the application and all that it has started. What it reports meanwhile counts.
+    async fn stop(&mut self, mut program: Program, log: &Log<'_>) {
+        let Stop { endings, is_complete } = self.group.stop(&mut program).await;
+        self.was_killed |= !is_complete;
+        if let Some(failure) = endings.into_iter().find_map(failure) {
+            self.note_failure(&format!("was stopped, and {failure}"), log);
+        }
+        if let Err(error) = self.group.renew() {
+            self.note_failure(&format!("could not be killed: {error:#}"), log);
+        }
+    }
+
+    fn note_failure(&mut self, failure: &str, log: &Log<'_>) {
         self.record.failed += 1;
         log.has_application_failed.set(true);
         if self.first_failure.is_none() {

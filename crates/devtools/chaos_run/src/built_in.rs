@@ -5,11 +5,13 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use fastrand::Rng;
+use meridian_model::Region;
 use meridian_system::text_file;
 
-use crate::scenario::Scenario;
+use crate::scenario::{DEFAULT_REGIONS, Scenario};
 
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 8] = [
+    ("aws-outage", include_str!("../built_in/aws-outage.toml")),
     ("leader-lost", include_str!("../built_in/leader-lost.toml")),
     ("region-lost", include_str!("../built_in/region-lost.toml")),
     ("region-hangs", include_str!("../built_in/region-hangs.toml")),
@@ -78,6 +80,27 @@ pub fn automatic_text(name: &str) -> Option<&'static str> {
     AUTOMATIC.iter().find(|(known, _)| name.eq_ignore_ascii_case(known)).map(|(_, text)| *text)
 }
 
+pub(crate) fn is_built_in(name: &str) -> bool {
+    names().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+/// Returns a built-in scenario for other Regions. `lost` takes the place of us-east-1.
+pub(crate) fn relocated(text: &str, regions: &[Region], lost: &Region) -> String {
+    let [usual_lost, usual_bystander, usual_standby] = DEFAULT_REGIONS;
+    let mut others: Vec<&str> =
+        regions.iter().filter(|it| *it != lost).map(Region::as_str).collect();
+    others.sort_by_key(|name| (*name == usual_standby, *name != usual_bystander));
+    // With a single Region, the names that remain cause the error about an unknown one.
+    let bystander = others.first().copied().unwrap_or(usual_bystander);
+    let standby = others.last().copied().unwrap_or(usual_standby);
+    // Splitting first keeps a new name from being replaced again.
+    let with_bystander = |piece: &str| piece.replace(usual_bystander, bystander);
+    let with_standby = |piece: &str| {
+        piece.split(usual_standby).map(with_bystander).collect::<Vec<_>>().join(standby)
+    };
+    text.split(usual_lost).map(with_standby).collect::<Vec<_>>().join(lost.as_str())
+}
+
 fn names() -> impl Iterator<Item = &'static str> {
     FILES.iter().map(|(name, _)| *name).chain([RANDOM])
 }
@@ -89,7 +112,7 @@ fn built_in(name: &str, seed: u64) -> Option<String> {
 
 fn random(seed: u64) -> String {
     let mut draws = Rng::with_seed(seed);
-    let mut regions = ["us-east-1", "us-west-2", "eu-west-1"];
+    let mut regions = DEFAULT_REGIONS;
     let mut text = "description = \"Six faults in a row, chosen by the random seed.\"\n".to_owned();
     for at in (3..).step_by(7).take(6) {
         let fault = RANDOM_FAULTS[draws.usize(..RANDOM_FAULTS.len())];
@@ -132,6 +155,18 @@ mod tests {
                 assert!(mistake.line <= text.split('\n').count(), "{mistake}");
             }
         });
+    }
+
+    #[test]
+    fn the_regions_of_a_scenario_can_be_replaced() {
+        for (regions, lost, expected) in [
+            ("us-east-1 us-west-2 eu-west-1 ap-south-1", 0, "us-east-1 us-west-2 eu-west-1"),
+            ("us-east-1 us-west-2 eu-west-1", 2, "eu-west-1 us-west-2 us-east-1"),
+            ("eu-west-1 eu-central-1", 0, "eu-west-1 eu-central-1 eu-central-1"),
+        ] {
+            let regions: Vec<Region> = regions.split(' ').map(|it| it.parse().unwrap()).collect();
+            assert_eq!(relocated(&DEFAULT_REGIONS.join(" "), &regions, &regions[lost]), expected);
+        }
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! The limits of a scenario, and their checks.
 
+use std::time::Duration;
+
+use meridian_faults::Percent;
 use meridian_faults::traffic::Work;
 use meridian_reports::checks::Check;
 use meridian_reports::report::{Loss, Rto, seconds, work_name};
@@ -8,12 +11,17 @@ use meridian_system::plural::counted;
 use meridian_system::time_text::{DurationArgument, millis};
 use serde::Deserialize;
 
+const APPLICATION_DEFAULT: Duration = Duration::from_secs(10);
+const FAILURES_PERCENT_DEFAULT: u64 = 5;
+
 /// `[limits]`
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Limits {
-    /// The RTO of each of the application's operations.
+    /// The RTO of the application.
     pub(crate) application: Option<DurationArgument>,
+    /// The share of its work that may fail after it has had the time to fail over.
+    failures: Option<Percent>,
     /// The RPO, as a number of changes.
     lost_changes: Option<usize>,
     /// The RTO of the probes of all Regions together.
@@ -32,7 +40,7 @@ struct Times {
 }
 
 impl Times {
-    fn given(&self) -> impl Iterator<Item = (Work, DurationArgument)> {
+    fn given(&self) -> impl Iterator<Item = (Work, DurationArgument)> + use<> {
         let all = [
             (Work::Cryptography, self.cryptography),
             (Work::Changes, self.changes),
@@ -44,24 +52,50 @@ impl Times {
 }
 
 impl Limits {
-    /// Returns one check for each limit of the cluster that has something to measure.
-    pub(crate) fn check(&self, rto: &[Rto], rpo: &[Loss]) -> Vec<Check> {
-        let worst = |is_limited: &dyn Fn(&Rto) -> bool| {
-            rto.iter().filter(|it| is_limited(it)).max_by_key(|it| it.ms)
+    pub(crate) fn outage(&self) -> DurationArgument {
+        self.application.unwrap_or(DurationArgument(APPLICATION_DEFAULT))
+    }
+
+    pub(crate) fn failures(&self) -> Percent {
+        self.failures.unwrap_or(Percent::of(FAILURES_PERCENT_DEFAULT, 100))
+    }
+
+    /// Returns one check for each of the cluster's time limits that has something to measure.
+    pub(crate) fn check_times(&self, rto: &[Rto]) -> Vec<Check> {
+        let check = |(work, is_each, limit, measured)| {
+            let place = if is_each { " in each Region" } else { "" };
+            time_check(work_name(work), place, limit, measured)
         };
-        let mut checks = Vec::new();
-        for (times, is_each) in [(&self.any_region, false), (&self.each_region, true)] {
-            for (work, limit) in times.given() {
-                let measured = worst(&|it| {
+        self.measured(rto).map(check).collect()
+    }
+
+    pub(crate) fn check_losses(&self, rpo: &[Loss]) -> Option<Check> {
+        self.lost_changes.map(|limit| loss_check(limit, rpo))
+    }
+
+    /// Returns for how long the cluster couldn't encrypt, if that was longer than it should be.
+    pub(crate) fn stall_ms(&self, rto: &[Rto]) -> Option<u64> {
+        let stalls = self.measured(rto).filter(|(work, _, limit, measured)| {
+            *work == Work::Cryptography && measured.ms > millis(limit.0)
+        });
+        stalls.map(|(.., measured)| measured.ms).max()
+    }
+
+    /// Returns each time limit with the worst RTO that it applies to, and whether it's per Region.
+    fn measured<'a>(
+        &self,
+        rto: &'a [Rto],
+    ) -> impl Iterator<Item = (Work, bool, DurationArgument, &'a Rto)> {
+        let of = |times: &Times, is_each: bool| {
+            times.given().filter_map(move |(work, limit)| {
+                let is_limited = |it: &&Rto| {
                     (it.source, it.work) == (Source::Probes, Some(work))
                         && (is_each || it.region.is_none())
-                });
-                let place = if is_each { " in each Region" } else { "" };
-                checks.extend(measured.map(|it| time_check(work_name(work), place, limit, it)));
-            }
-        }
-        checks.extend(self.lost_changes.map(|limit| loss_check(limit, rpo)));
-        checks
+                };
+                Some((work, is_each, limit, rto.iter().filter(is_limited).max_by_key(|it| it.ms)?))
+            })
+        };
+        of(&self.any_region, false).chain(of(&self.each_region, true))
     }
 }
 
@@ -119,7 +153,9 @@ mod tests {
             ("lost_changes = 1", true),
             ("lost_changes = 0", false),
         ] {
-            let checks = toml::from_str::<Limits>(limits).unwrap().check(&rto, &rpo);
+            let parsed: Limits = toml::from_str(limits).unwrap();
+            let mut checks = parsed.check_times(&rto);
+            checks.extend(parsed.check_losses(&rpo));
             assert_eq!(checks.len(), 1);
             assert_eq!(checks[0].violations.is_empty(), holds, "{limits}");
         }

@@ -1,4 +1,4 @@
-//! The programs that a run starts: the application, and the commands of steps.
+//! The programs that a run starts: the application, its probe and check, and the commands of steps.
 //!
 //! They are in the process group of a guard, which kills the group when the run ends in any way.
 
@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::ffi::OsStr;
 use std::io::{self, PipeReader, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::process::CommandExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -15,15 +15,21 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, getpgrp, getpid, kill_current_process_group,
-    kill_process_group, waitid,
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpgrp, getpid, kill_current_process_group,
+    kill_process_group, set_child_subreaper, waitid, waitpgid,
 };
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 
 /// The end of the output that is kept.
 const OUTPUT_BYTES_MAX: usize = 32 << 10;
+const LINE_LENGTH_MAX: usize = 200;
 /// Pause after each read, so that endless output does not take the processor from the cluster.
 const READ_PAUSE: Duration = Duration::from_millis(2);
+/// A program with its script, but without their arguments.
+pub(crate) const NAME_WORDS: usize = 2;
+/// Time from SIGTERM to SIGKILL, as in Docker.
+const GRACE: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Variables that would give a program other credentials than those of the cluster.
@@ -70,7 +76,7 @@ struct Tail {
 }
 
 impl Output {
-    fn add(&self, bytes: &[u8]) {
+    pub(crate) fn add(&self, bytes: &[u8]) {
         let mut tail = self.0.lock();
         tail.bytes.extend(bytes);
         let surplus = tail.bytes.len().saturating_sub(OUTPUT_BYTES_MAX);
@@ -84,6 +90,20 @@ impl Output {
             self.add(&buffer[..length]);
             std::thread::sleep(READ_PAUSE);
         }
+    }
+
+    /// Returns the problem of a program, with the last line that it has printed.
+    pub(crate) fn explain(&self, problem: &str) -> String {
+        match self.last_line().as_str() {
+            "" => problem.to_owned(),
+            line => format!("{problem}: {line}"),
+        }
+    }
+
+    pub(crate) fn last_line(&self) -> String {
+        let text = self.text();
+        let line = text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
+        line.chars().take(LINE_LENGTH_MAX).collect()
     }
 
     pub(crate) fn text(&self) -> String {
@@ -120,6 +140,12 @@ impl Group {
         })
     }
 
+    /// Kills all programs, and continues with a new group.
+    pub(crate) fn renew(&mut self) -> Result<()> {
+        *self = Self::start(self.variables.clone())?;
+        Ok(())
+    }
+
     /// Starts a command, which must not be empty.
     pub(crate) fn spawn(
         &self,
@@ -141,10 +167,53 @@ impl Group {
         Ok(Program { child, reader: std::thread::Builder::new().spawn(move || output.read(pipe))? })
     }
 
-    /// Asks all programs to end.
-    pub(crate) fn terminate(&self) {
-        let _already_gone = kill_process_group(Pid::from_child(&self.guard), Signal::TERM);
+    /// Sends SIGTERM to all programs, and waits for them to end.
+    pub(crate) async fn stop(&self, program: &mut Program) -> Stop {
+        let group = Pid::from_child(&self.guard);
+        // A shell script dies at once. Adopting its children is the only way to their exit codes.
+        let _unsupported = set_child_subreaper(Some(getpid()));
+        let _already_gone = kill_process_group(group, Signal::TERM);
+        let mut endings = Vec::new();
+        let all_ended = timeout(GRACE, async {
+            endings.push(program.wait().await);
+            loop {
+                while let Ok(Some((_, status))) = waitpgid(group, WaitOptions::NOHANG) {
+                    endings.push(Ok(ExitStatus::from_raw(status.as_raw())));
+                }
+                if !has_members(group) {
+                    break;
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        });
+        let is_complete = all_ended.await.is_ok();
+        let _unsupported = set_child_subreaper(None);
+        endings.retain(|ending| !ending.as_ref().is_ok_and(|status| is_terminated(*status)));
+        Stop { endings, is_complete }
     }
+}
+
+/// How the programs of a group have ended after SIGTERM.
+pub(crate) struct Stop {
+    /// The results of those that didn't simply die from the signal.
+    pub(crate) endings: Vec<io::Result<ExitStatus>>,
+    /// False if some are still running.
+    pub(crate) is_complete: bool,
+}
+
+/// Returns whether a process group has a process besides its guard that is running, or whose exit
+/// code is still to be collected here.
+fn has_members(group: Pid) -> bool {
+    let [group, this] = [group, getpid()].map(|id| id.as_raw_nonzero().to_string());
+    let is_member = |process: std::fs::DirEntry| {
+        let stat = std::fs::read_to_string(process.path().join("stat")).unwrap_or_default();
+        let fields = stat.rsplit(") ").next().unwrap_or_default();
+        let fields: Vec<&str> = fields.split(' ').take(3).collect();
+        // A process looks like a zombie as soon as its first thread has ended.
+        let [state, parent, own] = fields[..] else { return false };
+        own == group && (state != "Z" || parent == this) && process.file_name() != *group
+    };
+    std::fs::read_dir("/proc").into_iter().flatten().flatten().any(is_member)
 }
 
 impl Drop for Group {
@@ -191,6 +260,26 @@ impl Drop for Program {
     }
 }
 
+/// Returns whether SIGTERM has ended a program, or the other end of its pipe. Shells and Java
+/// report a signal as an exit code.
+fn is_terminated(status: ExitStatus) -> bool {
+    let is_cause = |signal| status.signal() == Some(signal) || status.code() == Some(128 + signal);
+    [Signal::TERM, Signal::PIPE].map(Signal::as_raw).into_iter().any(is_cause)
+}
+
+/// Returns the first words of a command for a report. Options and variables may hold secrets, so it
+/// ends before them.
+pub(crate) fn shown(words: &[impl AsRef<str>], words_max: usize) -> String {
+    let is_plain = |word: &&str| {
+        !word.starts_with('-')
+            && word.chars().all(|it| it.is_alphanumeric() || "/._-+".contains(it))
+    };
+    let plain: Vec<&str> =
+        words.iter().map(AsRef::as_ref).take_while(is_plain).take(words_max).collect();
+    let rest = (plain.len() < words.len()).then_some("…");
+    plain.into_iter().chain(rest).collect::<Vec<_>>().join(" ")
+}
+
 /// Describes the end of a program that has failed.
 pub(crate) fn failure(ending: io::Result<ExitStatus>) -> Option<String> {
     match ending {
@@ -206,6 +295,19 @@ pub(crate) fn failure(ending: io::Result<ExitStatus>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_is_shown_without_what_may_be_secret() {
+        for (line, expected) in [
+            ("python app.py", "python app.py"),
+            ("./app --password secret", "./app …"),
+            ("python app.py secret", "python app.py …"),
+            ("psql postgres://user:secret@db", "psql …"),
+            ("PGPASSWORD=secret psql", "…"),
+        ] {
+            assert_eq!(shown(&line.split(' ').collect::<Vec<_>>(), NAME_WORDS), expected);
+        }
+    }
 
     #[test]
     fn only_the_end_of_the_output_is_kept() {

@@ -11,6 +11,7 @@ use meridian_system::time_text::DurationArgument;
 use serde::Deserialize;
 use toml::Spanned;
 
+use crate::jobs::Job;
 use crate::limits::Limits;
 
 const DURATION_MAX: Duration = Duration::from_hours(1);
@@ -20,7 +21,8 @@ const STEPS_MAX: usize = 200;
 const REGIONS_MAX: usize = 8;
 /// The number of nodes of a witness in a [`Shape`]: it is a target only as a whole, and has no API.
 pub(crate) const WITNESS: u64 = 0;
-const DEFAULT_REGIONS: [&str; 3] = ["us-east-1", "us-west-2", "eu-west-1"];
+pub(crate) const DEFAULT_REGIONS: [&str; 3] = ["us-east-1", "us-west-2", "eu-west-1"];
+const AWS_IDENTITY_HOME: &str = "us-east-1";
 
 /// A mistake in a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,6 +40,10 @@ struct File {
     regions: Option<Spanned<Vec<Region>>>,
     duration: Option<Spanned<DurationArgument>>,
     #[serde(default)]
+    like_aws: bool,
+    probe: Option<Job>,
+    check: Option<Job>,
+    #[serde(default)]
     steps: Vec<StepEntry>,
     #[serde(default)]
     limits: Limits,
@@ -51,6 +57,7 @@ struct StepEntry {
     promote: Option<Spanned<Promotion>>,
     fail_back: Option<Spanned<Region>>,
     command: Option<Spanned<Vec<String>>>,
+    restart: Option<Spanned<bool>>,
 }
 
 #[derive(Deserialize)]
@@ -66,6 +73,8 @@ pub(crate) enum Action {
     Fault(Fault),
     Failover(Failover),
     Command(Vec<String>),
+    /// Stops the application, and starts it again.
+    Restart,
 }
 
 /// An action at a time.
@@ -81,7 +90,11 @@ pub(crate) struct ScenarioStep {
 pub(crate) struct Scenario {
     pub(crate) description: String,
     /// The Regions that the file names, after their line.
-    regions: Option<(usize, Vec<Region>)>,
+    pub(crate) regions: Option<(usize, Vec<Region>)>,
+    /// True if new grants need their tokens for a moment, and IAM lives in us-east-1.
+    pub(crate) like_aws: bool,
+    pub(crate) probe: Option<Job>,
+    pub(crate) check: Option<Job>,
     pub(crate) duration: Duration,
     /// In the order of their times.
     pub(crate) steps: Vec<ScenarioStep>,
@@ -124,13 +137,24 @@ impl Scenario {
         if let Some((line, regions)) = &regions {
             check_regions(*line, regions)?;
         }
-        Ok(Self { description: file.description, regions, duration, steps, limits: file.limits })
+        let File { description, like_aws, probe, check, limits, .. } = file;
+        Ok(Self { description, regions, like_aws, probe, check, duration, steps, limits })
     }
 
     /// Returns the Regions of a cluster that is started for this scenario.
     pub(crate) fn own_regions(&self) -> Vec<Region> {
         let default = || DEFAULT_REGIONS.iter().filter_map(|it| it.parse().ok()).collect();
         self.regions.clone().map_or_else(default, |(_, regions)| regions)
+    }
+
+    /// Returns the identity home of a cluster that is started for this scenario, if it matters.
+    pub(crate) fn identity_home(&self, regions: &[Region]) -> Option<Region> {
+        let targets: Vec<Target> = self.steps.iter().flat_map(|it| it.action.targets()).collect();
+        // On AWS, the outage of any other Region leaves IAM working.
+        let rank = |region: &&Region| {
+            (region.as_str() != AWS_IDENTITY_HOME, targets.iter().any(|it| it.region == **region))
+        };
+        regions.iter().min_by_key(rank).filter(|_| self.like_aws).cloned()
     }
 
     /// Checks that a cluster has all targets. Returns the Regions that are probed.
@@ -178,11 +202,13 @@ impl StepEntry {
             self.promote.map(|it| (it.span(), promote(it.into_inner()))),
             self.fail_back.map(|it| (it.span(), fail_back(it.into_inner()))),
             self.command.map(|it| (it.span(), Action::Command(it.into_inner()))),
+            self.restart.filter(|it| *it.get_ref()).map(|it| (it.span(), Action::Restart)),
         ];
         let given: Vec<_> = given.into_iter().flatten().collect();
         let Ok([(span, action)]) = <[_; 1]>::try_from(given) else {
             let mistake =
-                "a step needs exactly one of fault, promote, fail_back and command".to_owned();
+                "a step needs exactly one of fault, promote, fail_back, command and restart"
+                    .to_owned();
             return Err(ScenarioError { line: line(self.at.span()), mistake });
         };
         let step = ScenarioStep { at: self.at.into_inner().0, action, line: line(span) };
@@ -196,7 +222,7 @@ impl ScenarioStep {
     fn end(&self) -> Duration {
         match &self.action {
             Action::Fault(fault) => self.at + fault.duration.0,
-            Action::Failover(_) | Action::Command(_) => self.at,
+            Action::Failover(_) | Action::Command(_) | Action::Restart => self.at,
         }
     }
 }
@@ -209,7 +235,7 @@ impl Action {
                 Err(format!("{region} cannot take over from itself"))
             }
             Self::Command(words) if words.is_empty() => Err("the command is empty".to_owned()),
-            Self::Failover(_) | Self::Command(_) => Ok(()),
+            Self::Failover(_) | Self::Command(_) | Self::Restart => Ok(()),
         }
     }
 
@@ -219,12 +245,12 @@ impl Action {
             Self::Fault(fault) => fault.targets().cloned().collect(),
             Self::Failover(Failover::Promote { region, from }) => vec![whole(region), whole(from)],
             Self::Failover(Failover::FailBack { to }) => vec![whole(to)],
-            Self::Command(_) => Vec::new(),
+            Self::Command(_) | Self::Restart => Vec::new(),
         }
     }
 }
 
-fn check_regions(line: usize, regions: &[Region]) -> Result<(), ScenarioError> {
+pub(crate) fn check_regions(line: usize, regions: &[Region]) -> Result<(), ScenarioError> {
     let different = regions.iter().collect::<BTreeSet<_>>().len();
     require(different == regions.len() && (1..=REGIONS_MAX).contains(&different), line, || {
         format!("a scenario needs 1 to {REGIONS_MAX} different Regions")
@@ -290,6 +316,8 @@ pub(crate) mod tests {
             (format!("regions = []\n{STEP}"), "line 1: a scenario needs 1 to 8"),
             (format!("regions = ['us-east-1', 'cn-north-1']\n{STEP}"), "line 1: the Regions"),
             (format!("{STEP}[limits]\napplication = '3'"), "line 5: \"3\" must be a number"),
+            (format!("{STEP}[limits]\nfailures = '5'"), "line 5: \"5\" must be a percentage"),
+            (format!("\nprobe = ''\n{STEP}"), "line 2: the command is empty"),
             (format!("{STEP}[limits.any_region]\nreads = '3s'"), "line 5: unknown field"),
         ] {
             let mistake = check(&text).expect_err(&text).to_string();

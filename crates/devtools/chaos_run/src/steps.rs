@@ -6,18 +6,19 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use meridian_faults::api::Failover;
 use meridian_faults::{Fault, FaultClient, FaultError};
-use meridian_reports::checks::Check;
+use meridian_reports::checks::{Check, Doubt};
 use meridian_reports::history::Span;
 use meridian_reports::report::{Loss, Promotion, StepKind, StepRun};
 use meridian_system::error_text::with_causes;
 use meridian_system::plural::counted;
 use meridian_system::time_text::millis;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use crate::application::Restarts;
 use crate::probes::Log;
-use crate::programs::{Group, Output, failure};
+use crate::programs::{Group, Output, failure, shown};
 use crate::scenario::{Action, Scenario, ScenarioStep};
 use crate::takeovers;
 
@@ -34,6 +35,7 @@ pub(crate) struct Steps<'a> {
     log: &'a Log<'a>,
     group: Group,
     seed: u64,
+    restarts: mpsc::Sender<oneshot::Sender<()>>,
     /// The steps that have begun, each with the ID of its fault.
     begun: RefCell<Vec<(StepRun, Option<String>)>>,
     /// Held until a step has taken effect, so that the next one cannot overtake it.
@@ -43,9 +45,15 @@ pub(crate) struct Steps<'a> {
 }
 
 impl<'a> Steps<'a> {
-    pub(crate) fn new(gateway: &'a FaultClient, log: &'a Log<'a>, group: Group, seed: u64) -> Self {
-        let (turn, request) = Default::default();
-        Self { gateway, log, group, seed, begun: RefCell::default(), turn, request }
+    pub(crate) fn new(
+        gateway: &'a FaultClient,
+        log: &'a Log<'a>,
+        group: Group,
+        seed: u64,
+    ) -> (Self, Restarts) {
+        let (turn, request, begun) = Default::default();
+        let (restarts, requested) = mpsc::channel(1);
+        (Self { gateway, log, group, seed, restarts, begun, turn, request }, requested)
     }
 
     /// Returns when the steps can be abandoned after `end`. A request that is abandoned still takes
@@ -98,9 +106,8 @@ impl<'a> Steps<'a> {
         let (kind, name) = match &step.action {
             Action::Fault(fault) => (StepKind::Fault, fault.to_string()),
             Action::Failover(failover) => (StepKind::Failover, failover.to_string()),
-            Action::Command(words) => {
-                (StepKind::Command, meridian_reports::render::printable(&words.join(" ")))
-            }
+            Action::Command(words) => (StepKind::Command, shown(words, usize::MAX)),
+            Action::Restart => (StepKind::Restart, "restart the application".to_owned()),
         };
         let number = self.begun.borrow().len();
         self.begun.borrow_mut().push((StepRun::begin(kind, name.clone(), self.log.now()), None));
@@ -110,6 +117,11 @@ impl<'a> Steps<'a> {
             Action::Command(words) => {
                 drop(turn);
                 self.command(words, &name, deadline).await
+            }
+            Action::Restart => {
+                drop(turn);
+                self.restart(&name).await;
+                Ok(String::new())
             }
         };
         let (run, _) = &mut self.begun.borrow_mut()[number];
@@ -139,8 +151,8 @@ impl<'a> Steps<'a> {
         self.log.show(&format!("{name}, for {}", fault.duration));
         let remaining = Duration::from_millis(added.remaining_ms);
         let began = (self.log.now() + remaining).saturating_sub(fault.duration.0);
-        self.begun.borrow_mut()[number] =
-            (StepRun::begin(StepKind::Fault, name.clone(), began), Some(added.id));
+        let run = StepRun::begin(StepKind::Fault, name.clone(), began);
+        self.begun.borrow_mut()[number] = (StepRun { fault: Some(fault), ..run }, Some(added.id));
         drop(turn);
         sleep(remaining).await;
         self.log.show(&format!("`{name}` has ended"));
@@ -171,13 +183,17 @@ impl<'a> Steps<'a> {
         let output = Output::default();
         let ending =
             timeout_at(deadline, async { self.group.spawn(words, &output)?.wait().await }).await;
-        let text = output.text();
-        let last_line = text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
-        let last_line: String = last_line.chars().take(200).collect();
         match ending.map_or(Some("did not finish".to_owned()), failure) {
-            None => Ok(last_line),
-            Some(problem) if last_line.is_empty() => Err(format!("it {problem}")),
-            Some(problem) => Err(format!("it {problem}: {last_line}")),
+            None => Ok(output.last_line()),
+            Some(problem) => Err(output.explain(&format!("it {problem}"))),
+        }
+    }
+
+    async fn restart(&self, name: &str) {
+        self.log.show(name);
+        let (request, stopped) = oneshot::channel();
+        if self.restarts.send(request).await.is_ok() {
+            let _always_dropped = stopped.await;
         }
     }
 
@@ -252,19 +268,21 @@ impl<'a> Steps<'a> {
     }
 }
 
-/// Checks that all steps were executed, and that each fault had an effect.
-pub(crate) fn check(runs: &[StepRun]) -> Check {
-    let violation = |run: &StepRun| match (&run.problem, run.hits) {
+/// Checks that all steps were executed, and that each fault had an effect. Only the failure of the
+/// user's own command says something about an application.
+pub(crate) fn check(runs: &[StepRun], has_application: bool) -> Check {
+    let finding = |run: &StepRun| match (&run.problem, run.hits) {
         (Some(problem), _) => Some(format!("the step `{}` failed: {problem}", run.name)),
         (None, Some(0)) => Some(format!("the fault `{}` had no effect", run.name)),
         (None, Some(1..) | None) => None,
     };
+    let (decisive, others): (Vec<_>, Vec<_>) =
+        runs.iter().partition(|run| !has_application || run.kind == StepKind::Command);
+    let doubt = |finding| Doubt::new(finding, "Check the scenario's steps, and run it again.");
     let hits: u64 = runs.iter().filter_map(|run| run.hits).sum();
-    Check::new(
-        "Every step has an effect",
-        format!("steps: {}, hits: {hits}", runs.len()),
-        runs.iter().filter_map(violation),
-    )
+    let evidence = format!("steps: {}, hits: {hits}", runs.len());
+    Check::new("Every step has an effect", evidence, decisive.into_iter().filter_map(finding))
+        .with_doubts(others.into_iter().filter_map(finding).map(doubt))
 }
 
 /// Checks that no change was lost, unless a step can have forced a promotion.

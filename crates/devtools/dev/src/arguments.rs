@@ -57,6 +57,9 @@ pub struct DevArguments {
         default_value = "us-east-1,us-west-2,eu-west-1,ap-southeast-1"
     )]
     pub regions: Vec<Region>,
+    /// The identity home of a new cluster, if it isn't the first Region.
+    #[arg(skip)]
+    pub identity_home: Option<Region>,
     /// Number of nodes in each Region.
     #[arg(
         long, value_name = "N",

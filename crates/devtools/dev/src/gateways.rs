@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::local_cluster::LocalCluster;
 use crate::local_node::LocalNode;
+use crate::region_ports::PortSwitch;
 use crate::{DevArguments, Ready};
 
 /// The handler of one port.
@@ -38,6 +39,7 @@ pub(crate) struct Gateways<'a> {
     pub(crate) credentials: &'a Arc<DevCredentials>,
     pub(crate) metrics: &'a Metrics,
     pub(crate) faults: &'a Arc<Faults>,
+    pub(crate) ports: &'a PortSwitch,
 }
 
 impl Gateways<'_> {
@@ -149,7 +151,7 @@ impl Gateways<'_> {
         .of_cluster(self.cluster.cluster_id())
         .with_other_regions(hint.to_owned());
         let admin_socket = self.ready.data_dir.join(meridian_admin::SOCKET_FILE_NAME);
-        LocalNode { name, endpoint: own, api, admin_socket }
+        LocalNode { name, endpoint: own, api, admin_socket, ports: self.ports.clone() }
     }
 
     fn endpoint(&self, region: &Region) -> Arc<RegionEndpoint> {

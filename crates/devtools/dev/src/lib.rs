@@ -3,7 +3,7 @@
 //! `arguments` has the settings, `listeners` the sockets, `gateways` what serves them, `seed` the
 //! keys with fixed material, and `ready` the description of the running cluster. `local_regions`
 //! serves its operators, and `local_tls` has its authority for clients. `plans` sets up automatic
-//! failover.
+//! failover, and `region_ports` closes the ports of stopped Regions.
 //!
 //! Tests and benchmarks also use `local_cluster`, which runs the nodes, `simulated_links` between
 //! its Regions, and `clock_control` for its virtual clock.
@@ -20,6 +20,7 @@ mod local_regions;
 mod local_tls;
 mod plans;
 mod ready;
+mod region_ports;
 mod seed;
 pub mod simulated_links;
 
@@ -45,7 +46,7 @@ use meridian_node::endpoint::RegionEndpoint;
 use meridian_node::node::register_links;
 use meridian_node::openid_issuers::OpenIdIssuers;
 use meridian_replication::LinkTiming;
-use meridian_service::{KeyWorkersConfig, SeedKey, ServiceConfig};
+use meridian_service::{KeyWorkersConfig, ServiceConfig};
 use meridian_state::records::plans::Terms;
 use meridian_system::metrics::Metrics;
 use meridian_system::{SystemClock, TemporaryFolder};
@@ -62,6 +63,8 @@ use crate::local_regions::{LocalRegions, RegionChange};
 use crate::local_tls::LocalTls;
 pub use crate::plans::witness_for;
 pub use crate::ready::{Ready, welcome};
+use crate::region_ports::{PortKeeper, PortSwitch};
+use crate::seed::Seed;
 use crate::simulated_links::{LinksWithFaults, SimulatedLinks};
 
 /// Time limit for the election of all leaders.
@@ -90,7 +93,7 @@ async fn serve(
     let upstream = upstream(arguments, &credentials)?;
     let sockets = listeners::bind_all(arguments).await?;
     let read_seed = |file| seed::read(file, &arguments.regions, arguments.account);
-    let keys = arguments.seed.as_deref().map(read_seed).transpose()?.unwrap_or_default();
+    let seed = arguments.seed.as_deref().map(read_seed).transpose()?.unwrap_or_default();
     let temporary = temporary_folder(arguments)?;
     let data_dir = temporary.as_ref().map_or(&arguments.data_dir, |folder| &folder.0);
     let metrics = Metrics::new();
@@ -98,25 +101,27 @@ async fn serve(
     let faults = Arc::new(Faults::default());
     let config =
         cluster_config(arguments, data_dir, clock, &credentials, &metrics, &faults).await?;
+    let (ports, port_requests) = region_ports::switch();
     let mut running = Running {
         arguments,
         data_dir,
         cluster: LocalCluster::start(config).await?,
         credentials,
         faults,
+        ports,
         serving: JoinSet::new(),
         stop: CancellationToken::new(),
     };
     let outcome = async {
         let mut stop = std::pin::pin!(stop);
         tokio::select! {
-            prepared = running.prepare(&keys, &plans) => prepared?,
+            prepared = running.prepare(&seed, &plans) => prepared?,
             failure = failure(&running.cluster) => return Err(failure),
             () = &mut stop => return Ok(()),
         }
         let _clock = virtual_clock.map(|clock| running.serve_clock(clock)).transpose()?;
         let changes = running.serve_operators()?;
-        on_ready(running.serve_clients(sockets, upstream, &metrics)?);
+        on_ready(running.serve_clients(sockets, upstream, &metrics, port_requests)?);
         running.change_regions(changes, stop).await
     };
     let outcome = outcome.await;
@@ -143,15 +148,16 @@ struct Running<'a> {
     cluster: LocalCluster,
     credentials: Arc<DevCredentials>,
     faults: Arc<Faults>,
+    ports: PortSwitch,
     serving: JoinSet<()>,
     /// Stops the listeners.
     stop: CancellationToken,
 }
 
 impl Running<'_> {
-    async fn prepare(&self, keys: &[SeedKey], plans: &[Terms]) -> Result<()> {
+    async fn prepare(&self, seed: &Seed, plans: &[Terms]) -> Result<()> {
         self.cluster.prepare(READY_LIMIT).await?;
-        seed::create(&self.cluster, keys).await?;
+        seed::create(&self.cluster, &self.credentials, seed).await?;
         plans::begin(&self.cluster, plans).await
     }
 
@@ -182,6 +188,7 @@ impl Running<'_> {
         sockets: Sockets,
         upstream: Option<Upstream>,
         metrics: &Metrics,
+        port_requests: region_ports::Requests,
     ) -> Result<Ready> {
         let arguments = self.arguments;
         let tls = || LocalTls::load_or_make(self.data_dir, &listeners::hosts(arguments));
@@ -193,10 +200,14 @@ impl Running<'_> {
             data_dir: self.data_dir.to_owned(),
             ca_file: tls.as_ref().map(|tls| tls.authority_file.clone()),
         };
-        let Self { cluster, credentials, faults, stop, serving, .. } = self;
-        let gateways = Gateways { arguments, ready: &ready, cluster, credentials, metrics, faults }
-            .make(stop, serving)?;
-        listeners::serve(sockets, &gateways, tls, upstream, stop, serving)?;
+        let endpoints = self.endpoints().collect();
+        let Self { cluster, credentials, faults, ports, stop, serving, .. } = self;
+        let gateways =
+            Gateways { arguments, ready: &ready, cluster, credentials, metrics, faults, ports }
+                .make(stop, serving)?;
+        let mut keeper = PortKeeper::new(endpoints, Arc::clone(faults), stop.clone());
+        listeners::serve(sockets, &gateways, tls, upstream, &mut keeper)?;
+        serving.spawn(keeper.run(port_requests));
         Ok(ready)
     }
 
@@ -215,7 +226,7 @@ impl Running<'_> {
                 }
                 () = &mut stop => return Ok(()),
             };
-            change_region(&mut self.cluster, change).await;
+            change_region(&mut self.cluster, &self.ports, change).await;
         }
     }
 
@@ -240,7 +251,7 @@ async fn start_region(cluster: &mut LocalCluster, region: &Region) -> Result<Str
 }
 
 /// Stops or starts a Region, and sends the result to the operator.
-async fn change_region(cluster: &mut LocalCluster, change: RegionChange) {
+async fn change_region(cluster: &mut LocalCluster, ports: &PortSwitch, change: RegionChange) {
     let RegionChange { region, is_start, reply } = change;
     let done = if is_start {
         start_region(cluster, &region).await
@@ -248,6 +259,7 @@ async fn change_region(cluster: &mut LocalCluster, change: RegionChange) {
         let nodes = cluster.stop_region(&region).await;
         Ok(format!("{region} is stopped (nodes stopped: {nodes})."))
     };
+    ports.update().await;
     let _ = reply.send(done); // the operator may have disconnected
 }
 
@@ -280,8 +292,10 @@ async fn cluster_config(
         LinkConditions::delay(Duration::from_millis(arguments.link_delay_ms)),
         0, // unused: without jitter and loss, nothing is random
     );
+    let mut regions = arguments.regions.clone();
+    regions.sort_by_key(|region| Some(region) != arguments.identity_home.as_ref());
     Ok(LocalClusterConfig {
-        regions: arguments.regions.clone(),
+        regions,
         nodes_per_region: arguments.nodes_per_region,
         peer_ip: Ipv4Addr::LOCALHOST.into(),
         witness: plans::witness(arguments, data_dir),

@@ -8,12 +8,11 @@ use meridian_gateway::Upstream;
 use meridian_server::{AllowedPages, Limits, Listener};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 
 use crate::DevArguments;
 use crate::gateways::Port;
 use crate::local_tls::LocalTls;
+use crate::region_ports::PortKeeper;
 
 /// The sockets of the gateway and of each Region, in this order.
 pub(crate) struct Sockets {
@@ -103,8 +102,7 @@ pub(crate) fn serve(
     gateways: &[Arc<Port>],
     tls: Option<LocalTls>,
     upstream: Option<Upstream>,
-    stop: &CancellationToken,
-    serving: &mut JoinSet<()>,
+    keeper: &mut PortKeeper,
 ) -> Result<()> {
     let mut plain = Listener::new(&Limits::default(), None)
         .context("starting the connection threads")?
@@ -116,9 +114,8 @@ pub(crate) fn serve(
 
     for (listener, sockets) in [(Some(plain), sockets.plain), (secure, sockets.tls)] {
         let Some(listener) = listener else { continue };
-        for (socket, gateway) in sockets.into_iter().zip(gateways) {
-            let (listener, gateway, stop) = (listener.clone(), Arc::clone(gateway), stop.clone());
-            serving.spawn(async move { listener.serve(socket, gateway, stop).await });
+        for (number, (socket, gateway)) in sockets.into_iter().zip(gateways).enumerate() {
+            keeper.serve(socket, listener.clone(), Arc::clone(gateway), number.checked_sub(1))?;
         }
     }
     Ok(())

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use meridian_faults::api::{Failover, ListedFault};
 use meridian_faults::fail_over;
+use meridian_faults::recovery::{Attempt, Opening};
 use meridian_gateway::{Condition, Node, Request, Undelivered};
 use meridian_model::NodeName;
 use meridian_node::endpoint::{RegionEndpoint, readiness};
@@ -12,12 +13,15 @@ use meridian_server::answer::Answer;
 use meridian_server::body::BodySource;
 use meridian_server::{Api, Handler, NodeReadiness};
 
+use crate::region_ports::PortSwitch;
+
 pub(crate) struct LocalNode {
     pub(crate) name: NodeName,
     /// The endpoint of this node alone.
     pub(crate) endpoint: Arc<RegionEndpoint>,
     pub(crate) api: Api,
     pub(crate) admin_socket: PathBuf,
+    pub(crate) ports: PortSwitch,
 }
 
 impl Node for LocalNode {
@@ -47,10 +51,15 @@ impl Node for LocalNode {
     }
 
     async fn share(&self, _: &[ListedFault]) -> Result<Vec<ListedFault>, String> {
+        self.ports.update().await;
         Ok(Vec::new()) // the gateway and all nodes have the same table
     }
 
     async fn fail_over(&self, failover: &Failover) -> Result<String, String> {
         fail_over(&self.admin_socket, failover).await
+    }
+
+    async fn attempt(&self, attempt: &Attempt) -> Opening {
+        attempt.make(&self.api, &self.name.region).await
     }
 }

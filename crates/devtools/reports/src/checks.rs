@@ -1,5 +1,6 @@
 //! Checks of a history. They must succeed after any fault.
 
+use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -18,6 +19,28 @@ pub const INITIAL: u64 = 0;
 /// Maximum number of violations that a check keeps.
 const VIOLATIONS_MAX: usize = 20;
 
+/// The result of a check, or of a whole run. The worse one is the greater one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// It is known to be fine.
+    Passed,
+    /// The observations allow two readings.
+    Inconclusive,
+    /// It is known to be wrong.
+    Failed,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Passed => "Passed",
+            Self::Inconclusive => "Inconclusive",
+            Self::Failed => "Failed",
+        })
+    }
+}
+
 /// A statement about a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
@@ -27,8 +50,26 @@ pub struct Check {
     pub evidence: String,
     /// The reasons why it is not true, one sentence for each.
     pub violations: Vec<String>,
+    /// The reasons why it may not be true.
+    pub doubts: Vec<Doubt>,
     /// True if it is about the user's application, and not about the cluster.
     pub is_about_application: bool,
+}
+
+/// An observation that allows two readings.
+#[derive(Clone, Debug, Serialize)]
+pub struct Doubt {
+    /// The observation.
+    pub finding: String,
+    /// What would settle it.
+    pub advice: &'static str,
+}
+
+impl Doubt {
+    /// Returns a doubt.
+    pub fn new(finding: impl Into<String>, advice: &'static str) -> Self {
+        Self { finding: finding.into(), advice }
+    }
 }
 
 impl Check {
@@ -45,13 +86,37 @@ impl Check {
             violations.push(format!("and {more} more"));
         }
         let (name, evidence) = (name.into(), evidence.into());
-        Self { name, evidence, violations, is_about_application: false }
+        Self { name, evidence, violations, doubts: Vec::new(), is_about_application: false }
+    }
+
+    /// Returns the same check with the first of these doubts.
+    #[must_use]
+    pub fn with_doubts(mut self, doubts: impl IntoIterator<Item = Doubt>) -> Self {
+        self.doubts.extend(doubts.into_iter().take(VIOLATIONS_MAX));
+        self
+    }
+
+    /// Returns the same check with doubts in place of its violations.
+    #[must_use]
+    pub fn only_doubting(mut self, advice: &'static str) -> Self {
+        let violations = std::mem::take(&mut self.violations);
+        self.with_doubts(violations.into_iter().map(|finding| Doubt { finding, advice }))
     }
 
     /// Returns the same check as one about the user's application.
     #[must_use]
     pub fn about_application(self) -> Self {
         Self { is_about_application: true, ..self }
+    }
+
+    /// Returns its result.
+    #[must_use]
+    pub const fn verdict(&self) -> Verdict {
+        match (self.violations.is_empty(), self.doubts.is_empty()) {
+            (false, _) => Verdict::Failed,
+            (true, false) => Verdict::Inconclusive,
+            (true, true) => Verdict::Passed,
+        }
     }
 }
 

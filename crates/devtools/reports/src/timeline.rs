@@ -109,12 +109,6 @@ impl Timeline {
         note_owner(&mut self.homes, region, at);
     }
 
-    /// Returns whether the application has sent a request to a Region.
-    #[must_use]
-    pub fn has_application_in(&self, region: &str) -> bool {
-        !self.select(Source::Application, None, Some(region)).is_empty()
-    }
-
     /// Returns all requests of one source.
     #[must_use]
     pub fn total(&self, source: Source) -> Tally {

@@ -10,8 +10,10 @@ use crate::traffic::{Burst, RequestKind};
 
 /// Lists, adds and clears faults at a gateway; gives a node the faults of a gateway.
 pub const FAULTS: &str = "/faults";
-/// Returns the [`Traffic`] since the last request.
+/// Returns the [`Traffic`] since the last request. The body `true` begins a new recording.
 pub const TRAFFIC: &str = "/faults/traffic";
+/// At a gateway, tries to open what applications were handed. At a node, makes one such attempt.
+pub const RECOVERY: &str = "/faults/recovery";
 /// Returns the [`Unserved`] requests.
 pub const UNSERVED: &str = "/faults/unserved";
 /// Executes a [`Failover`].

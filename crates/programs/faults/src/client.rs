@@ -9,10 +9,13 @@ use serde::de::DeserializeOwned;
 
 use crate::api::{self, Failover, FaultList, ListedFault, Message, Traffic};
 use crate::fault::Fault;
+use crate::recovery::{Attempt, Opening, Question, Recovery};
 
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 /// A fail-back waits for the Regions.
 const FAILOVER_LIMIT: Duration = Duration::from_secs(150);
+/// The gateway may have thousands of keys to try in each Region.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
 
 /// Reasons why a request about faults has failed.
 #[derive(Debug, thiserror::Error)]
@@ -66,9 +69,24 @@ impl FaultClient {
         decode(&self.send(Method::DELETE, path, Vec::new(), TIME_LIMIT).await?)
     }
 
-    /// Returns the requests of applications since the last call. The first call starts the count.
+    /// Starts to record the requests of applications, and forgets the earlier ones.
+    pub async fn begin_recording(&self) -> Result<Traffic, FaultError> {
+        self.call(Method::POST, Uri::from_static(api::TRAFFIC), &true, TIME_LIMIT).await
+    }
+
+    /// Returns the requests of applications since the last call.
     pub async fn traffic(&self) -> Result<Traffic, FaultError> {
-        self.call(Method::POST, Uri::from_static(api::TRAFFIC), &(), TIME_LIMIT).await
+        self.call(Method::POST, Uri::from_static(api::TRAFFIC), &false, TIME_LIMIT).await
+    }
+
+    /// Ends the recording, and has the gateway try to open the data that it has seen.
+    pub async fn recover(&self, question: &Question) -> Result<Recovery, FaultError> {
+        self.call(Method::POST, Uri::from_static(api::RECOVERY), question, RECOVERY_LIMIT).await
+    }
+
+    /// Has a node make one attempt to open data.
+    pub async fn attempt(&self, attempt: &Attempt) -> Result<Opening, FaultError> {
+        self.call(Method::POST, Uri::from_static(api::RECOVERY), attempt, TIME_LIMIT).await
     }
 
     /// Promotes a Region, or fails back. Returns a sentence about the result.

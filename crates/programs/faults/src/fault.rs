@@ -45,13 +45,17 @@ pub enum FaultKind {
     Hang,
     /// Requests are executed, but the connection closes before the response is sent.
     LoseResponse,
+    /// Requests aren't executed, and their connections are reset.
+    Reset,
+    /// New grants work only with their grant tokens at first.
+    LateGrants,
 }
 
 /// A fault.
 #[derive(Clone, Debug, PartialEq, Args, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Fault {
-    /// Type of fault. The last four (error, throttle, hang and lose-response) are request faults.
+    /// Type of fault. All except stop, freeze, partition and delay are request faults.
     #[arg(value_enum)]
     pub kind: FaultKind,
     /// What the fault applies to. For stop and freeze, pass a Region (us-east-1), a node
@@ -70,7 +74,7 @@ pub struct Fault {
     #[serde(default, alias = "one_way", skip_serializing_if = "std::ops::Not::not")]
     pub one_way: bool,
     /// For delay: the delay in each direction. For hang: how long requests stall, which by default
-    /// is until the fault expires.
+    /// is until the fault expires. For late-grants: how long a new grant needs its token.
     #[arg(long, value_name = "DURATION")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<DurationArgument>,
@@ -137,7 +141,12 @@ impl FaultKind {
     pub const fn is_of_requests(self) -> bool {
         match self {
             Self::Stop | Self::Freeze | Self::Partition | Self::Delay => false,
-            Self::Error | Self::Throttle | Self::Hang | Self::LoseResponse => true,
+            Self::Error
+            | Self::Throttle
+            | Self::Hang
+            | Self::LoseResponse
+            | Self::Reset
+            | Self::LateGrants => true,
         }
     }
 
@@ -148,7 +157,8 @@ impl FaultKind {
             Self::Delay => &["between", "one-way", "time", "jitter", "loss"],
             Self::Error => &["target", "operations", "share", "code"],
             Self::Hang => &["target", "operations", "share", "time"],
-            Self::Throttle | Self::LoseResponse => &["target", "operations", "share"],
+            Self::Throttle | Self::LoseResponse | Self::Reset => &["target", "operations", "share"],
+            Self::LateGrants => &["target", "time"],
         }
     }
 }
@@ -196,11 +206,13 @@ impl Fault {
             FaultKind::Delay => {
                 (self.link() == LinkConditions::default()).then_some("`time`, `jitter` or `loss`")
             }
+            FaultKind::LateGrants => self.time.is_none().then_some("`time`"),
             FaultKind::Partition
             | FaultKind::Error
             | FaultKind::Throttle
             | FaultKind::Hang
-            | FaultKind::LoseResponse => None,
+            | FaultKind::LoseResponse
+            | FaultKind::Reset => None,
         }
     }
 

@@ -14,6 +14,7 @@ use meridian_system::metrics::Metrics;
 
 use crate::api::{self, ListedFault, Message};
 use crate::failover::fail_over;
+use crate::recovery::Attempt;
 use crate::serving::{
     ACTIVE_MAX, LEASE, Refusal, conflict, decode, invalid, json, refuse_other_origins,
 };
@@ -44,6 +45,10 @@ impl FaultyNode {
             (&Method::POST, api::FAILOVER) => {
                 let done = fail_over(&self.admin_socket, &decode(&body.bytes)?).await;
                 Ok(json(&Message { message: done.map_err(conflict)? }))
+            }
+            (&Method::POST, api::RECOVERY) => {
+                let attempt: Attempt = decode(&body.bytes)?;
+                Ok(json(&attempt.make(&self.api, &self.name.region).await))
             }
             _ => Err((
                 StatusCode::METHOD_NOT_ALLOWED,

@@ -2,8 +2,8 @@
 //!
 //! A [`Fault`] comes from a command line, from JSON or from a scenario. [`Faults`] has those of one
 //! process, and decides about the messages between nodes. [`links`] simulates delay and loss.
-//! [`FaultClient`] talks to a gateway, with the bodies of [`api`] and [`traffic`]. [`FaultyNode`]
-//! serves that API on a node.
+//! [`FaultClient`] talks to a gateway, with the bodies of [`api`], [`traffic`] and [`recovery`].
+//! [`FaultyNode`] serves that API on a node.
 //!
 //! Always true: every fault ends by itself, and without an active fault a request or message costs
 //! one atomic read.
@@ -15,6 +15,7 @@ mod fault;
 mod faulty_node;
 pub mod links;
 mod percent;
+pub mod recovery;
 pub mod serving;
 mod table;
 mod target;

@@ -11,6 +11,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub struct Percent(pub(crate) f64);
 
 impl Percent {
+    /// Returns the share that `part` is of `whole`, to a tenth of a percent.
+    #[must_use]
+    pub fn of(part: u64, whole: u64) -> Self {
+        let tenths = (1_000 * part.min(whole)).checked_div(whole).unwrap_or(0);
+        Self(f64::from(u32::try_from(tenths).unwrap_or(1_000)) / 10.0)
+    }
+
     /// Returns true with this probability.
     pub(crate) fn occurs(self, draws: &mut fastrand::Rng) -> bool {
         draws.f64() * 100.0 < self.0

@@ -87,9 +87,12 @@ impl ActiveFault {
                     () = self.ended() => Ok(()),
                 }
             }
-            FaultKind::Error | FaultKind::Throttle | FaultKind::Hang | FaultKind::LoseResponse => {
-                Ok(())
-            }
+            FaultKind::Error
+            | FaultKind::Throttle
+            | FaultKind::Hang
+            | FaultKind::LoseResponse
+            | FaultKind::Reset
+            | FaultKind::LateGrants => Ok(()),
         }
     }
 }

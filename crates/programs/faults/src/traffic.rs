@@ -70,8 +70,20 @@ pub struct RequestKind {
     pub key: KeyUse,
     /// Their result.
     pub reply: Reply,
-    /// True for a success with the same data as a request that was refused shortly before.
-    pub is_retry: bool,
+    /// Whether they have made up for earlier errors.
+    pub retry: Retry,
+}
+
+/// Whether a success has the same data as an earlier request that went wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Retry {
+    /// It hasn't.
+    No,
+    /// It has, but the application often sends that data, so it may belong to another job.
+    Possible,
+    /// It has, and that data hadn't succeeded before.
+    Certain,
 }
 
 impl RequestKind {

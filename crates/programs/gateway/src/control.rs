@@ -10,6 +10,7 @@ use futures::future::join_all;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use meridian_faults::api::{self, Failover, FaultList, ListedFault, Message};
+use meridian_faults::recovery::{Question, Recovery};
 use meridian_faults::serving::{
     ACTIVE_MAX, LEASE, Refusal, conflict, decode, invalid, json, refuse_other_origins,
 };
@@ -19,8 +20,10 @@ use meridian_server::answer::{Answer, message};
 use meridian_system::time_text::millis;
 
 use crate::delivery::halting;
+use crate::injection::NewGrants;
 use crate::node::{Node, RegionNodes, Regions};
 use crate::recorder::Recorder;
+use crate::recovery::Trial;
 use crate::unserved::UnservedCounts;
 
 const SHARING_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,6 +33,7 @@ pub struct Control<N> {
     regions: Regions<N>,
     pub(crate) faults: Arc<Faults>,
     pub(crate) recorder: Recorder,
+    pub(crate) new_grants: NewGrants,
     pub(crate) unserved: UnservedCounts,
     link_delay: Duration,
     /// Held while faults are changed and shared, so that nodes get the changes in their order.
@@ -44,6 +48,7 @@ impl<N: Node> Control<N> {
             regions,
             faults,
             recorder: Recorder::new(),
+            new_grants: NewGrants::default(),
             unserved: UnservedCounts::default(),
             link_delay,
             sharing: tokio::sync::Mutex::default(),
@@ -80,7 +85,8 @@ impl<N: Node> Control<N> {
                 (&Method::GET, api::FAULTS) => Ok(json(&self.list())),
                 (&Method::POST, api::FAULTS) => Ok(json(&self.add(decode(body)?).await?)),
                 (&Method::GET, api::UNSERVED) => Ok(json(&self.unserved.list())),
-                (&Method::POST, api::TRAFFIC) => Ok(json(&self.recorder.take())),
+                (&Method::POST, api::TRAFFIC) => Ok(json(&self.recorder.take(decode(body)?))),
+                (&Method::POST, api::RECOVERY) => Ok(json(&self.recover(decode(body)?).await?)),
                 (&Method::POST, api::FAILOVER) => Ok(json(&self.fail_over(&decode(body)?).await?)),
                 (&Method::DELETE, _) => Ok(json(&self.clear(path.strip_prefix("/faults/")).await?)),
                 _ => Err((StatusCode::METHOD_NOT_ALLOWED, USAGE.to_owned())),
@@ -142,6 +148,16 @@ impl<N: Node> Control<N> {
         let node =
             node.ok_or_else(|| conflict(format!("no node is running in {}", region.region)))?;
         Ok(Message { message: node.fail_over(failover).await.map_err(conflict)? })
+    }
+
+    async fn recover(&self, question: Question) -> Result<Recovery, Refusal> {
+        let regions = question.regions.iter().map(|region| self.region(region));
+        let regions = regions.collect::<Result<Vec<_>, _>>()?;
+        let Question { access_key_id, session_token, .. } = question;
+        let ledger = self.recorder.finish();
+        let trial = Trial { regions, ledger: &ledger, access_key_id, session_token };
+        let (batches, callers) = tokio::join!(trial.batches(), trial.callers());
+        Ok(Recovery { batches, untried: ledger.untried, callers })
     }
 
     /// Checks that a target exists, and replaces a leader by its node.

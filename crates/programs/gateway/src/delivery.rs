@@ -172,6 +172,7 @@ mod tests {
 
     use bytes::Bytes;
     use meridian_faults::api::{Failover, ListedFault};
+    use meridian_faults::recovery::{Attempt, Opening};
     use meridian_model::NodeName;
     use meridian_server::{Client, Connection, NodeReadiness};
 
@@ -210,6 +211,10 @@ mod tests {
 
         async fn fail_over(&self, _: &Failover) -> Result<String, String> {
             unreachable!("a delivery starts no failover")
+        }
+
+        async fn attempt(&self, _: &Attempt) -> Opening {
+            unreachable!("a delivery opens no data")
         }
     }
 

@@ -21,7 +21,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use crate::call::{Destination, RoutingFacts};
 use crate::control::Control;
 use crate::delivery::{Counters, Delivery, halting};
-use crate::injection::{self, Fate};
+use crate::injection::{self, Fate, NewGrants};
 use crate::node::{Condition, Node, RegionNodes, Regions, Request};
 use crate::observation::{self, Fields};
 use crate::upstream;
@@ -157,27 +157,43 @@ impl<N: Node> Gateway<N> {
                 Destination::Region(named) => named,
                 Destination::Home | Destination::HomeFirst => region,
             };
-            control.recorder.begin(operation, work, meant_for, delivery.request.body)
+            control.recorder.begin(operation, work, meant_for, delivery.request)
         });
         let fate = injection::apply(delivery.faults, parts, region, operation).await;
-        if let Fate::Refused(answer) = fate {
-            // Whatever its code is, the error of a fault is no decision of the service.
-            if let Some(recording) = &mut recording
-                && observation::reply(answer.status(), body_of(&answer).await) == Reply::Throttled
-            {
-                recording.reply = Reply::Throttled;
+        let is_answered = match fate {
+            Fate::Delivered => true,
+            Fate::Unanswered => false,
+            Fate::Reset => {
+                delivery.request.connection.reset_on_close();
+                return None;
             }
-            return Some(*answer);
-        }
+            Fate::Refused(answer) => {
+                // Whatever its code is, the error of a fault is no decision of the service.
+                let reply = observation::reply(answer.status(), body_of(&answer).await);
+                if let Some(recording) = recording.as_mut().filter(|_| reply == Reply::Throttled) {
+                    recording.end_with(reply, Fields::default());
+                }
+                return Some(*answer);
+            }
+        };
         // Faults may have begun or ended while the request has hung.
-        let answer = Delivery { faults: &self.faults(), ..*delivery }.run().await;
-        if matches!(fate, Fate::Unanswered) {
+        let faults = &self.faults();
+        let grant_delay = NewGrants::delay(faults, region).filter(|_| !is_probe(parts));
+        let with_grants = grant_delay.map(|delay| control.new_grants.named_in(parts, delay));
+        let request = Request { parts: with_grants.as_ref().unwrap_or(parts), ..delivery.request };
+        let answer = Delivery { request, faults, ..*delivery }.run().await;
+        if !is_answered {
             return None;
         }
-        if let Some(recording) = &mut recording {
+        if recording.is_some() || grant_delay.is_some() {
             let body = body_of(&answer).await;
-            recording.key_id = Fields::of(&body).key_id();
-            recording.reply = observation::reply(answer.status(), body);
+            let response = Fields::of(&body);
+            if let Some(grant_id) = response.grant_id.as_ref().filter(|_| grant_delay.is_some()) {
+                control.new_grants.note(grant_id);
+            }
+            if let Some(recording) = &mut recording {
+                recording.end_with(observation::reply(answer.status(), body), response);
+            }
         }
         Some(answer)
     }

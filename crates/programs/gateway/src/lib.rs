@@ -3,7 +3,8 @@
 //! `call` finds out where a request belongs, and `delivery` sends it to a [`Node`] there. Nodes are
 //! other processes (`remote`), or those of a local cluster. In clusters for tests, [`Control`]
 //! serves the API of faults, and `injection` applies them to requests.
-//! `recorder` keeps an `observation` of each request during a failover test, and [`Upstream`]
+//! `recorder` keeps an `observation` of each request during a failover test. `ledger` keeps samples
+//! of the data that was handed out, which `recovery` tries to open in each Region. [`Upstream`]
 //! passes requests for other AWS services on to an emulator.
 //!
 //! Always true: a request that can change something reaches at most one node. A request to KMS
@@ -14,10 +15,12 @@ mod control;
 mod delivery;
 mod handler;
 mod injection;
+mod ledger;
 mod node;
 mod observation;
 mod process;
 mod recorder;
+mod recovery;
 mod remote;
 mod response_memory;
 mod unserved;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use http::request::Parts;
 use meridian_faults::api::{Failover, ListedFault};
+use meridian_faults::recovery::{Attempt, Opening};
 use meridian_model::{NodeName, Region};
 use meridian_server::answer::Answer;
 use meridian_server::health::Readiness;
@@ -78,6 +79,9 @@ pub trait Node: Send + Sync + 'static {
     /// Has the node execute a command of an operator. Returns a sentence about the result.
     fn fail_over(&self, failover: &Failover)
     -> impl Future<Output = Result<String, String>> + Send;
+
+    /// Has the node try to open data that an application was handed.
+    fn attempt(&self, attempt: &Attempt) -> impl Future<Output = Opening> + Send;
 }
 
 /// The nodes of one Region.

@@ -1,7 +1,6 @@
 //! What a failover test needs to know about a request and its response.
 //!
-//! Always true: nothing from a body is kept except the name of a key, an error code, and a keyed
-//! hash that never leaves the gateway.
+//! Always true: of a plaintext, only a keyed hash is kept, which never leaves the gateway.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -12,15 +11,19 @@ use bytes::Bytes;
 use http::StatusCode;
 use meridian_client::HttpResponse;
 use meridian_crypto::store_ciphertext::key_of;
+use meridian_faults::recovery::DataKind;
 use meridian_faults::traffic::{KeyUse, Reply};
 use meridian_model::{ErrorCode, Region, ServiceError};
 use serde::Deserialize;
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 /// The longest alias name.
 const NAME_LENGTH_MAX: usize = 256;
 /// The error with which a dry run succeeds.
 const DRY_RUN_CODE: &str = "DryRunOperationException";
+/// The AWS Encryption SDK reserves the names in an encryption context that begin like this.
+const KEYRING_CONTEXT_PREFIX: &str = "aws-crypto-";
 
 /// The fields of KMS requests and responses that a test looks at.
 #[derive(Default, Deserialize)]
@@ -31,11 +34,39 @@ pub(crate) struct Fields {
     destination_key_id: Option<String>,
     target_key_id: Option<String>,
     key_metadata: Option<Box<Fields>>,
+    key_material_id: Option<String>,
+    pub(crate) grant_id: Option<String>,
+    #[serde(alias = "PrivateKeyCiphertextBlob")]
     ciphertext_blob: Option<String>,
+    #[serde(alias = "PrivateKeyPlaintext")]
     plaintext: Option<Zeroizing<String>>,
     message: Option<String>,
+    message_type: Option<String>,
+    #[serde(alias = "Mac")]
+    signature: Option<String>,
     encryption_context: Option<BTreeMap<String, String>>,
+    destination_encryption_context: Option<BTreeMap<String, String>>,
+    #[serde(rename = "EncryptionAlgorithm", alias = "DestinationEncryptionAlgorithm")]
+    #[serde(alias = "SigningAlgorithm", alias = "MacAlgorithm")]
+    algorithm: Option<String>,
     dry_run: Option<bool>,
+}
+
+/// Data that a response has handed out.
+pub(crate) struct Item {
+    pub(crate) kind: DataKind,
+    /// The ARN of its key.
+    pub(crate) key_arn: String,
+    /// The request that opens it, without the key.
+    pub(crate) opener: Value,
+    /// A hash of all that can make a Region treat it differently from another item under its key.
+    pub(crate) class: u64,
+    /// A hash of what it protects, or of the ciphertext that it was made from.
+    pub(crate) source: Option<u64>,
+    /// A hash of its ciphertext.
+    pub(crate) ciphertext: Option<u64>,
+    /// True if the AWS Encryption SDK has asked for it, whose keyrings need not all use KMS.
+    pub(crate) is_for_keyring: bool,
 }
 
 impl Fields {
@@ -76,6 +107,57 @@ impl Fields {
         }
         let plaintext = self.plaintext.as_deref();
         hasher.hash_one((operation, plaintext, &self.message, &self.encryption_context))
+    }
+}
+
+impl Item {
+    /// Returns the data that a successful request has handed out.
+    pub(crate) fn of(
+        operation: &str,
+        request: &Fields,
+        response: &Fields,
+        hasher: &RandomState,
+    ) -> Option<Self> {
+        let Fields { message, message_type, .. } = request;
+        let Fields { ciphertext_blob, signature, algorithm, key_material_id, .. } = response;
+        let (kind, context) = match operation {
+            "Encrypt" => (DataKind::Ciphertext, &request.encryption_context),
+            "ReEncrypt" => (DataKind::Ciphertext, &request.destination_encryption_context),
+            "Sign" => (DataKind::Signature, &None),
+            "GenerateMac" => (DataKind::Mac, &None),
+            name if name.starts_with("GenerateDataKey") => {
+                (DataKind::DataKey, &request.encryption_context)
+            }
+            _ => return None,
+        };
+        let opener = match kind {
+            DataKind::Ciphertext | DataKind::DataKey => json!({
+                "CiphertextBlob": ciphertext_blob,
+                "EncryptionContext": context,
+                "EncryptionAlgorithm": algorithm,
+            }),
+            DataKind::Signature => json!({
+                "Message": message,
+                "MessageType": message_type,
+                "Signature": signature,
+                "SigningAlgorithm": algorithm,
+            }),
+            DataKind::Mac => {
+                json!({"Message": message, "Mac": signature, "MacAlgorithm": algorithm})
+            }
+        };
+        let plaintext = request.plaintext.as_deref().or(response.plaintext.as_deref());
+        let source = plaintext.or(message.as_ref()).or(request.ciphertext_blob.as_ref());
+        let mut names = context.iter().flat_map(BTreeMap::keys);
+        Some(Self {
+            kind,
+            key_arn: response.key_id.clone()?,
+            opener,
+            class: hasher.hash_one((context, algorithm, key_material_id)),
+            source: source.map(|text| hasher.hash_one(text)),
+            ciphertext: ciphertext_blob.as_ref().map(|text| hasher.hash_one(text)),
+            is_for_keyring: names.any(|name| name.starts_with(KEYRING_CONTEXT_PREFIX)),
+        })
     }
 }
 

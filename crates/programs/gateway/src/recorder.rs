@@ -1,21 +1,28 @@
 //! Records the requests of applications while a scenario asks for them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::hash::RandomState;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use lru::LruCache;
 use meridian_faults::api::Traffic;
-use meridian_faults::traffic::{BURST_MS, Burst, KINDS_MAX, Reply, RequestKind, Work};
+use meridian_faults::recovery::Sender;
+use meridian_faults::traffic::{BURST_MS, Burst, KINDS_MAX, Reply, RequestKind, Retry, Work};
+use meridian_identity::delegation::claimed_credentials;
 use meridian_model::Region;
+use meridian_server::Client;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::observation::Fields;
+use crate::ledger::Ledger;
+use crate::node::Request;
+use crate::observation::{Fields, Item};
 
 /// Time after the last question at which the recording ends.
 const LEASE: Duration = Duration::from_secs(10);
-/// The number of refused requests whose retries are recognized.
-const REFUSED_MAX: usize = 256;
+/// The number of recent requests whose retries are recognized.
+const RECENT_MAX: usize = 1 << 16;
 
 pub(crate) struct Recorder {
     origin: Instant,
@@ -26,12 +33,15 @@ pub(crate) struct Recorder {
 
 struct State {
     asked_at: Instant,
+    /// The start of the recording, from which the times in the ledger count.
+    began_us: u64,
     ended: Bursts,
     /// The requests that are under way, by their numbers, each with its start in microseconds.
     pending: BTreeMap<u64, (RequestKind, u64)>,
     next_number: u64,
-    /// The fingerprints of the latest refused requests that have not succeeded since.
-    refused: VecDeque<u64>,
+    /// The fingerprints of the latest requests, each with what its next success would be.
+    recent: LruCache<u64, Retry>,
+    ledger: Ledger,
 }
 
 /// Requests by their kind and the slot in which they began.
@@ -56,17 +66,22 @@ impl Bursts {
 pub(crate) struct Recording<'a> {
     recorder: &'a Recorder,
     number: u64,
-    fingerprint: u64,
-    pub(crate) reply: Reply,
-    /// The key that the response names.
-    pub(crate) key_id: Option<String>,
+    sender: Option<Arc<Sender>>,
+    request: Fields,
+    reply: Reply,
+    response: Fields,
+}
+
+impl Recording<'_> {
+    pub(crate) fn end_with(&mut self, reply: Reply, response: Fields) {
+        (self.reply, self.response) = (reply, response);
+    }
 }
 
 impl Recorder {
     pub(crate) fn new() -> Self {
         let origin = Instant::now();
-        let (ended, pending, refused) = Default::default();
-        let state = Mutex::new(State { asked_at: origin, ended, pending, next_number: 0, refused });
+        let state = Mutex::new(State::new());
         Self { origin, is_on: AtomicBool::new(false), hasher: RandomState::new(), state }
     }
 
@@ -79,28 +94,45 @@ impl Recorder {
         operation: &str,
         work: Work,
         region: &Region,
-        body: &[u8],
+        request: Request<'_>,
     ) -> Recording<'_> {
-        let fields = Fields::of(body);
+        let fields = Fields::of(request.body);
         let kind = RequestKind {
             operation: fields.operation_name(operation),
             work,
             region: region.to_string(),
             key: fields.key_use(region),
             reply: Reply::Pending,
-            is_retry: false,
+            retry: Retry::No,
         };
-        let fingerprint = fields.fingerprint(&kind.operation, &self.hasher);
         let mut state = self.state();
         let number = state.next_number;
         state.next_number += 1;
         state.pending.insert(number, (kind, self.now_us()));
-        Recording { recorder: self, number, fingerprint, reply: Reply::Failure, key_id: None }
+        drop(state);
+        Recording {
+            recorder: self,
+            number,
+            sender: sender_of(request, region).map(Arc::new),
+            request: fields,
+            reply: Reply::Failure,
+            response: Fields::default(),
+        }
+    }
+
+    /// Ends the recording, and returns the data that was handed out.
+    pub(crate) fn finish(&self) -> Ledger {
+        self.is_on.store(false, Ordering::Relaxed);
+        std::mem::take(&mut self.state().ledger)
     }
 
     /// Returns the requests since the last call, and continues the recording.
-    pub(crate) fn take(&self) -> Traffic {
+    pub(crate) fn take(&self, is_first: bool) -> Traffic {
         let mut state = self.state();
+        if is_first {
+            *state =
+                State { next_number: state.next_number, began_us: self.now_us(), ..State::new() };
+        }
         let is_complete = self.is_on.swap(true, Ordering::Relaxed);
         state.asked_at = Instant::now();
         let now_us = self.now_us();
@@ -125,34 +157,66 @@ impl Recorder {
     }
 }
 
+fn sender_of(request: Request<'_>, region: &Region) -> Option<Sender> {
+    let claimed = claimed_credentials(request.parts, region)?;
+    let Client { address, is_secure } = request.connection.peer();
+    let session_token = claimed.session_token.map(str::to_owned);
+    Some(Sender { access_key_id: claimed.access_key_id.into(), session_token, address, is_secure })
+}
+
 impl State {
-    /// Remembers a refusal. Returns true for the success of a request that was refused before.
-    fn note_reply(&mut self, fingerprint: u64, reply: &Reply) -> bool {
-        let position = self.refused.iter().position(|refused| *refused == fingerprint);
-        match (reply, position) {
-            (Reply::Success, Some(position)) => return self.refused.remove(position).is_some(),
-            (Reply::Refusal { .. }, None) => {
-                self.refused.push_front(fingerprint);
-                self.refused.truncate(REFUSED_MAX);
-            }
-            (Reply::Success, None)
-            | (Reply::Refusal { .. }, Some(_))
-            | (Reply::Throttled | Reply::Failure | Reply::Pending, _) => {}
+    fn new() -> Self {
+        let (began_us, ended, pending, next_number, ledger) = Default::default();
+        let (asked_at, recent) = (Instant::now(), LruCache::unbounded());
+        Self { asked_at, began_us, ended, pending, next_number, recent, ledger }
+    }
+
+    /// Remembers a reply, and returns whether it has made up for an error.
+    fn note_reply(&mut self, fingerprint: u64, reply: &Reply) -> Retry {
+        let known = self.recent.get(&fingerprint).copied();
+        let (this, next) = match (*reply == Reply::Success, known) {
+            (true, _) => (known.unwrap_or(Retry::No), Retry::No),
+            (false, None | Some(Retry::Certain)) => (Retry::No, Retry::Certain),
+            (false, Some(Retry::No | Retry::Possible)) => (Retry::No, Retry::Possible),
+        };
+        self.recent.put(fingerprint, next);
+        if self.recent.len() > RECENT_MAX {
+            self.recent.pop_lru();
         }
-        false
+        this
+    }
+}
+
+impl Recording<'_> {
+    fn note_in(&self, ledger: &mut Ledger, kind: &RequestKind, began_ms: u64) {
+        let Some(sender) = &self.sender else { return };
+        ledger.note_sender(sender, began_ms);
+        let Some(key_id) = self.response.key_id().filter(|_| kind.work == Work::Cryptography)
+        else {
+            return;
+        };
+        ledger.note_use(&key_id, (kind.operation.clone(), kind.region.clone()), sender);
+        let hasher = &self.recorder.hasher;
+        if let Some(item) = Item::of(&kind.operation, &self.request, &self.response, hasher) {
+            ledger.add(item, sender, began_ms);
+        }
     }
 }
 
 impl Drop for Recording<'_> {
     fn drop(&mut self) {
+        let ended_us = self.recorder.now_us();
         let mut state = self.recorder.state();
         if let Some((mut kind, began_us)) = state.pending.remove(&self.number) {
-            kind.is_retry = state.note_reply(self.fingerprint, &self.reply);
+            let fingerprint = self.request.fingerprint(&kind.operation, &self.recorder.hasher);
+            kind.retry = state.note_reply(fingerprint, &self.reply);
             kind.reply = self.reply.clone();
             if kind.key.alias.is_some() && kind.key.alias == kind.key.name {
-                kind.key.name = self.key_id.take().or(kind.key.name);
+                kind.key.name = self.response.key_id().or(kind.key.name);
             }
-            state.ended.add(kind, Burst::of_one(began_us, self.recorder.now_us()));
+            let at_ms = began_us.saturating_sub(state.began_us) / 1_000;
+            self.note_in(&mut state.ledger, &kind, at_ms);
+            state.ended.add(kind, Burst::of_one(began_us, ended_us));
         }
         if state.asked_at.elapsed() > LEASE {
             self.recorder.is_on.store(false, Ordering::Relaxed);

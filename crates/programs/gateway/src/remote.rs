@@ -16,6 +16,7 @@ use meridian_client::{
     Endpoint, HttpResponse, LastingConnection, OutgoingRequest, Pool, TransportError,
 };
 use meridian_faults::api::{Failover, ListedFault};
+use meridian_faults::recovery::{Attempt, Opening};
 use meridian_faults::{FaultClient, FaultError, Nodes, Target};
 use meridian_model::{NodeName, Region};
 use meridian_server::answer::{Answer, relayed};
@@ -292,6 +293,10 @@ impl Node for RemoteNode {
             FaultError::Unreachable(cause) => format!("{}: {}", self.url, with_causes(&cause)),
             refusal => refusal.to_string(),
         })
+    }
+
+    async fn attempt(&self, attempt: &Attempt) -> Opening {
+        FaultClient(self.endpoint.clone()).attempt(attempt).await.unwrap_or(Opening::Unknown)
     }
 }
 

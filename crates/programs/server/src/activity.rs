@@ -13,6 +13,8 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
 
 use crate::limits::Limits;
 
@@ -30,6 +32,8 @@ pub(crate) struct Activity {
     first_byte_at: AtomicU64,
     http2: AtomicBool,
     is_unused: AtomicBool,
+    /// True if the connection must end with a TCP reset.
+    pub(crate) is_reset: AtomicBool,
 }
 
 impl Activity {
@@ -42,6 +46,7 @@ impl Activity {
             first_byte_at: AtomicU64::new(0),
             http2: AtomicBool::new(false),
             is_unused: AtomicBool::new(true),
+            is_reset: AtomicBool::new(false),
         })
     }
 
@@ -134,20 +139,35 @@ impl Drop for AwaitedBody {
     }
 }
 
+/// One type for connections with and without TLS, so that the HTTP server is compiled only once.
+pub(crate) type Socket = tokio_util::either::Either<TcpStream, TlsStream<TcpStream>>;
+
 /// A stream that records incoming bytes in an [`Activity`].
 #[derive(Debug)]
-pub(crate) struct ActivityStream<S> {
-    stream: S,
+pub(crate) struct ActivityStream {
+    stream: Socket,
     activity: Arc<Activity>,
 }
 
-impl<S> ActivityStream<S> {
-    pub(crate) fn new(stream: S, activity: Arc<Activity>) -> Self {
+impl ActivityStream {
+    pub(crate) fn new(stream: Socket, activity: Arc<Activity>) -> Self {
         Self { stream, activity }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ActivityStream<S> {
+impl Drop for ActivityStream {
+    fn drop(&mut self) {
+        if self.activity.is_reset.load(Ordering::Relaxed) {
+            let socket = match &self.stream {
+                Socket::Left(socket) => socket,
+                Socket::Right(tls) => tls.get_ref().0,
+            };
+            let _already_closed = socket.set_zero_linger();
+        }
+    }
+}
+
+impl AsyncRead for ActivityStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -163,7 +183,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ActivityStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for ActivityStream<S> {
+impl AsyncWrite for ActivityStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -34,6 +34,7 @@ use crate::answer::{
 };
 use crate::body::{self, Body, BodyMemory, BodySource};
 use crate::connection::Connection;
+use crate::drills::late_grants;
 use crate::endpoint::Endpoint;
 use crate::handler::Handler;
 use crate::health::Readiness;
@@ -274,7 +275,7 @@ impl Api {
         handled.answer
     }
 
-    fn endpoint(&self, region: &Region) -> (&Region, &dyn Endpoint) {
+    pub(crate) fn endpoint(&self, region: &Region) -> (&Region, &dyn Endpoint) {
         let index = self
             .regions
             .iter()
@@ -508,6 +509,7 @@ impl<'a> IncomingCall<'a> {
             tls: self.connection.tls.filter(|_| !headers.contains_key(CLIENT_HEADER)),
             endpoint: None,
             signed,
+            late_grants: late_grants(headers),
         }
     }
 

@@ -40,6 +40,11 @@ impl Connection {
         self.peer
     }
 
+    /// Makes the client get a TCP reset when this connection is closed.
+    pub fn reset_on_close(&self) {
+        self.activity.is_reset.store(true, Ordering::Relaxed);
+    }
+
     pub(crate) const fn address(&self) -> IpAddr {
         self.peer.address
     }

@@ -17,6 +17,7 @@ pub mod body;
 mod connection;
 pub mod cors;
 mod delegation;
+mod drills;
 mod endpoint;
 mod handler;
 mod header_names;
@@ -39,6 +40,7 @@ mod web_pages;
 
 pub use api::{Api, SharedVerifier, is_about_faults, is_call, is_query};
 pub use connection::Connection;
+pub use drills::LATE_GRANTS;
 pub use endpoint::{Endpoint, FailoverReadiness, NodeReadiness};
 pub use handler::{Handler, Protocol};
 pub use landing::is_typed_address;

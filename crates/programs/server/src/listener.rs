@@ -23,11 +23,10 @@ use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{interval, timeout};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::activity::ActivityStream;
+use crate::activity::{ActivityStream, Socket};
 use crate::addresses::AddressShares;
 use crate::answer::without_body;
 use crate::body::{self, BodySource};
@@ -230,9 +229,6 @@ fn http_builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
         .max_pending_accept_reset_streams(PENDING_RESETS_MAX);
     http
 }
-
-/// One type for connections with and without TLS, so that the HTTP server is compiled only once.
-type Socket = tokio_util::either::Either<TcpStream, TlsStream<TcpStream>>;
 
 /// One connection, from its handshake to its end.
 struct ConnectionTask<H> {

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use meridian_model::GrantId;
+
 use crate::{Caller, SignedRequest, VpcEndpoint};
 
 /// Context of one authenticated request, from the server that received it to the audit record.
@@ -29,6 +31,8 @@ pub struct CallContext {
     /// The request as it was signed, if it may change something. The leader and other Regions
     /// verify it again.
     pub signed: Option<Arc<SignedRequest>>,
+    /// The grants that count only if the request has their tokens, because of an injected fault.
+    pub late_grants: Vec<GrantId>,
 }
 
 /// TLS parameters of one connection, in the form of audit records.

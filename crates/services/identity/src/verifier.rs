@@ -121,6 +121,20 @@ impl<S: CredentialStore> Verifier<S> {
         Ok(caller)
     }
 
+    /// Returns the owner of an access key, without any proof that it has asked for something.
+    ///
+    /// # Errors
+    /// If the access key is not valid.
+    pub fn danger_caller_of(
+        &self,
+        claimed: ClaimedCredentials<'_>,
+    ) -> Result<Arc<Caller>, SignatureError> {
+        match self.store.danger_unverified_caller(claimed) {
+            Some(caller) => Ok(caller),
+            None => Ok(self.access_key(claimed)?.caller),
+        }
+    }
+
     /// Looks up the access key that the request claims to use.
     fn access_key(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, SignatureError> {
         if claimed.access_key_id.len() > ACCESS_KEY_ID_LENGTH_MAX {

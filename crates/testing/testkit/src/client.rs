@@ -254,6 +254,7 @@ impl Client {
             tls: None,
             endpoint: self.endpoint.clone(),
             signed,
+            late_grants: Vec::new(),
         }
     }
 }

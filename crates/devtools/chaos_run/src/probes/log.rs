@@ -19,6 +19,8 @@ pub(crate) struct Log<'a> {
     timeline: RefCell<Timeline>,
     show: Show<'a>,
     pub(crate) has_application_failed: Cell<bool>,
+    /// The time at which the user's probe first succeeded.
+    pub(crate) first_job: Cell<Option<Duration>>,
     /// The time from which the gateway may have missed requests of the application.
     pub(crate) blind_since: Cell<Option<Duration>>,
     /// The time at which the first step was requested.
@@ -35,6 +37,7 @@ impl<'a> Log<'a> {
             timeline: RefCell::default(),
             show,
             has_application_failed: Cell::new(false),
+            first_job: Cell::new(None),
             blind_since: Cell::new(None),
             first_step: Cell::new(None),
             unprotected: RefCell::default(),
@@ -75,9 +78,5 @@ impl<'a> Log<'a> {
                 "WARNING: no Region is ready to take over from {region}. Is the machine overloaded?"
             ));
         }
-    }
-
-    pub(crate) fn take(&self) -> (History, Timeline) {
-        (self.history.take(), self.timeline.take())
     }
 }

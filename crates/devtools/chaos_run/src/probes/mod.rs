@@ -9,12 +9,13 @@ mod pace;
 mod regional;
 mod shared;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
 use meridian_faults::traffic::Work;
-use meridian_model::{Clock, Region};
+use meridian_model::{Clock, DescribeKeyRequest, Region};
 use meridian_reports::checks::Check;
 use meridian_reports::report::Loss;
 use meridian_system::SystemClock;
@@ -162,6 +163,18 @@ impl<'a> Probes<'a> {
         }
         let all = [(Work::SharedChanges, shared), (Work::Iam, self.tagger.finish(deadline).await?)];
         Ok(all.map(|(work, it)| Loss::new(work, it.acknowledged, &it.lost, end_ms)).into())
+    }
+
+    /// Returns the key that an alias leads to in each Region that has it.
+    pub(crate) async fn alias_targets(&mut self, alias: &str) -> BTreeMap<String, String> {
+        let deadline = Instant::now() + CLEAN_UP_LIMIT;
+        let mut targets = BTreeMap::new();
+        for client in &mut self.clients {
+            let request = DescribeKeyRequest { key_id: alias.to_owned(), ..Default::default() };
+            let key = client.insist(request, deadline).await.ok().map(|it| it.key_metadata);
+            targets.extend(key.map(|key| (client.region.to_string(), key.key_id)));
+        }
+        targets
     }
 
     /// Removes users and keys, as far as that is possible soon.

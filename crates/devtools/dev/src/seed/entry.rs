@@ -14,13 +14,16 @@ use meridian_service::SeedKey;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::permissions::{GrantEntry, RoleEntry};
 use super::text;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SeedFile {
+pub(super) struct SeedFile {
     #[serde(default)]
-    keys: Vec<Entry>,
+    pub(super) keys: Vec<Entry>,
+    #[serde(default)]
+    pub(super) roles: Vec<RoleEntry>,
 }
 
 #[derive(Default, Deserialize)]
@@ -42,10 +45,11 @@ pub(super) struct Entry {
     pub(super) earlier_material: Vec<String>,
     pub(super) private_key: Option<String>,
     pub(super) private_key_file: Option<PathBuf>,
+    pub(super) grants: Vec<GrantEntry>,
 }
 
-pub(super) fn parse(text: &str) -> Result<Vec<Entry>> {
-    toml::from_str::<SeedFile>(text).map(|file| file.keys).map_err(|error| {
+pub(super) fn parse(text: &str) -> Result<SeedFile> {
+    toml::from_str(text).map_err(|error| {
         let before = &text[..text.floor_char_boundary(error.span().unwrap_or_default().start)];
         let line = before.matches('\n').count() + 1;
         let column = before.chars().rev().take_while(|sign| *sign != '\n').count() + 1;

@@ -1,50 +1,75 @@
 //! Seed files: keys with fixed IDs and fixed key material. `entry` has the TOML format, `local_kms`
-//! the YAML format of Local KMS, and `text` the encodings.
+//! the YAML format of Local KMS, and `text` the encodings. `permissions` has roles and grants.
 //!
 //! Always true: the whole file is checked before a key is created, and errors contain no key
 //! material.
 
 mod entry;
 mod local_kms;
+mod permissions;
 mod text;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use meridian_identity::credentials::DevCredentials;
 use meridian_model::{AccountId, Region};
 use meridian_service::SeedKey;
 
+use self::entry::SeedFile;
+use self::permissions::{Administrator, Grant, Role};
 use crate::local_cluster::LocalCluster;
 
 /// Time limit for one key in one Region.
 const KEY_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
+/// The content of a valid seed file.
+#[derive(Default)]
+pub(crate) struct Seed {
+    roles: Vec<Role>,
+    keys: Vec<SeedKey>,
+    grants: Vec<Grant>,
+}
+
 /// Reads and checks the keys for a cluster of `regions`. Their default owner is `account`.
-pub(crate) fn read(file: &Path, regions: &[Region], account: AccountId) -> Result<Vec<SeedKey>> {
+pub(crate) fn read(file: &Path, regions: &[Region], account: AccountId) -> Result<Seed> {
     text::read(file, text::SEED_MEBIBYTES_MAX)
         .and_then(|text| parse(&text, file, regions, account))
         .with_context(|| format!("invalid seed file {}", file.display()))
 }
 
 /// Parses `text`, the content of `file`.
-fn parse(text: &str, file: &Path, regions: &[Region], account: AccountId) -> Result<Vec<SeedKey>> {
-    let entries = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+fn parse(text: &str, file: &Path, regions: &[Region], account: AccountId) -> Result<Seed> {
+    let content = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
         Some("toml") => entry::parse(text),
-        Some("yaml" | "yml" | "json") => local_kms::parse(text),
+        Some("yaml" | "yml" | "json") => {
+            local_kms::parse(text).map(|keys| SeedFile { keys, roles: Vec::new() })
+        }
         _ => bail!("the file name must end in .toml, or in .yaml for the Local KMS format"),
     };
-    let entries = entries.map_err(|error| anyhow!(text::hide_material(&error.to_string())))?;
+    let content = content.map_err(|error| anyhow!(text::hide_material(&error.to_string())))?;
     let folder = file.parent().unwrap_or(Path::new("."));
-    let mut keys = Vec::new();
-    for (entry, number) in entries.into_iter().zip(1..) {
-        let id = entry.key_id().with_context(|| format!("key number {number}"))?;
-        keys.push(entry.into_key(folder, regions, account).with_context(|| format!("key {id}"))?);
+    let mut seed = Seed::default();
+    for (entry, number) in content.roles.into_iter().zip(1..) {
+        let role = entry.into_role(account, &seed.roles);
+        seed.roles.push(role.with_context(|| format!("role number {number}"))?);
     }
-    check_unique(&keys)?;
-    Ok(keys)
+    for (mut entry, number) in content.keys.into_iter().zip(1..) {
+        let id = entry.key_id().with_context(|| format!("key number {number}"))?;
+        let grants = std::mem::take(&mut entry.grants);
+        let key = entry.into_key(folder, regions, account).with_context(|| format!("key {id}"))?;
+        for (entry, number) in grants.into_iter().zip(1..) {
+            let grant = entry.into_grant(&key, account, &seed.roles);
+            seed.grants.push(grant.with_context(|| format!("key {id}, grant number {number}"))?);
+        }
+        seed.keys.push(key);
+    }
+    check_unique(&seed.keys)?;
+    Ok(seed)
 }
 
 fn check_unique(keys: &[SeedKey]) -> Result<()> {
@@ -64,8 +89,26 @@ fn check_unique(keys: &[SeedKey]) -> Result<()> {
     Ok(())
 }
 
-/// Creates the missing keys, replicas and aliases, and waits until every node has them.
-pub(crate) async fn create(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<()> {
+/// Creates what is missing, and waits until every Region has it.
+pub(crate) async fn create(
+    cluster: &LocalCluster,
+    credentials: &Arc<DevCredentials>,
+    seed: &Seed,
+) -> Result<()> {
+    check_conflicts(cluster, &seed.keys)?;
+    let administrator = Administrator { cluster, credentials };
+    // Key policies can name only roles that exist.
+    for role in &seed.roles {
+        administrator.create_role(role).await?;
+    }
+    create_keys(cluster, &seed.keys).await?;
+    for grant in &seed.grants {
+        administrator.create_grant(grant).await?;
+    }
+    Ok(())
+}
+
+fn check_conflicts(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<()> {
     for key in keys {
         let mut nodes = key.regions().flat_map(|region| cluster.nodes_of(region));
         ensure!(
@@ -76,6 +119,10 @@ pub(crate) async fn create(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<(
             key.key_id
         );
     }
+    Ok(())
+}
+
+async fn create_keys(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<()> {
     for key in keys {
         create_in(cluster, key, &key.region).await?;
     }
@@ -133,7 +180,7 @@ mod tests {
     }
 
     fn try_hostile(name: &'static str, valid: &str, words: &[&'static str]) {
-        assert!(!parse(valid, name.as_ref(), &regions(), account()).unwrap().is_empty());
+        assert!(!parse(valid, name.as_ref(), &regions(), account()).unwrap().keys.is_empty());
         Campaign::new(name).inputs([valid]).words(words).run(|input| {
             if let Err(error) =
                 parse(&String::from_utf8_lossy(input), name.as_ref(), &regions(), account())

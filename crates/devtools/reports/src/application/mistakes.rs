@@ -59,6 +59,8 @@ pub enum Pattern {
     StsInOneRegion,
     /// It needs a change that only one Region accepts.
     NeedsPrimary,
+    /// It has made data that other Regions can't open.
+    StrandedData,
 }
 
 /// A mistake in the application.
@@ -78,7 +80,7 @@ pub struct Mistake {
 type Diagnosis = (Pattern, String, String);
 
 /// An outage, with the requests that were sent during it.
-struct Evidence<'s, 'a> {
+struct Clues<'s, 'a> {
     operation: &'s Operation<'a>,
     outage: Outage<'a>,
     requests: Vec<Seen<'a>>,
@@ -98,12 +100,12 @@ pub(super) fn diagnose<'a>(
             && (outage.key.is_none() || seen.key == outage.key)
     };
     let requests = operation.requests.iter().filter(is_part).copied().collect();
-    let evidence = Evidence { operation, outage, requests, all };
-    let (pattern, finding, advice) = evidence.diagnose()?;
+    let clues = Clues { operation, outage, requests, all };
+    let (pattern, finding, advice) = clues.diagnose()?;
     Some(Mistake { pattern, operation: operation.name.to_owned(), finding, advice })
 }
 
-impl<'a> Evidence<'_, 'a> {
+impl<'a> Clues<'_, 'a> {
     fn diagnose(&self) -> Option<Diagnosis> {
         if let Some(diagnosis) = self.long_timeout() {
             return Some(diagnosis);
@@ -164,8 +166,8 @@ impl<'a> Evidence<'_, 'a> {
             Work::Cryptography | Work::Reads | Work::Changes => return None,
         };
         let finding = format!("{} needs {place}, and didn't reach it.", self.operation.name);
-        let advice = "Keep such changes out of the work that must survive an outage. After a \
-                      takeover, DescribeKey names the new primary.";
+        let advice = "Keep such changes out of the work that must survive an outage. On AWS, they \
+                      have to wait until the Region is back.";
         Some((Pattern::NeedsPrimary, finding, advice.to_owned()))
     }
 
@@ -292,7 +294,8 @@ fn refused(kind: &RequestKind) -> Diagnosis {
             Pattern::MissingPermission,
             format!(
                 "Key policies, grants and grant tokens aren't replicated. Give the application \
-                 the same permissions for {key} in {region}."
+                 the same permissions for {key} in {region}, and pass the token of a grant that \
+                 is new."
             ),
         ),
         "DisabledException" | "KMSInvalidStateException" => (

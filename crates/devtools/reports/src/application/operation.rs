@@ -1,20 +1,23 @@
-//! The outages of one operation.
+//! What may have been outages of one operation.
 //!
 //! An outage lasts from a request that goes wrong until the operation succeeds again, in any Region.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use meridian_faults::traffic::{Reply, RequestKind, Work};
+use meridian_faults::traffic::{BURST_MS, Reply, RequestKind, Retry, Work};
 
+use super::Period;
 use super::habits::Habits;
 use super::requests::Seen;
 use crate::application::requests::tally;
 use crate::tally::Tally;
 
 /// Errors that follow each other within this time belong to one series.
-pub(super) const SERIES_GAP_MS: u64 = 2_000;
-/// The time within which an application that handles a refusal has retried it.
+const SERIES_GAP_MS: u64 = 2_000;
+/// The same for failures in a Region that doesn't work in between.
+const FAILURE_GAP_MS: u64 = 5_000;
+/// The time within which an application that handles an error has retried it.
 const RETRY_MS: u64 = 1_000;
 
 /// The times that divide a run.
@@ -39,7 +42,11 @@ pub(super) struct Outage<'a> {
 
 impl Outage<'_> {
     pub(super) const fn ms(&self) -> u64 {
-        self.to_ms.saturating_sub(self.from_ms)
+        self.period().ms()
+    }
+
+    pub(super) const fn period(&self) -> Period {
+        Period { from_ms: self.from_ms, to_ms: self.to_ms, has_ended: self.has_ended }
     }
 }
 
@@ -99,14 +106,17 @@ impl<'a> Operation<'a> {
             && self.droughts.iter().any(|drought| drought.contains(&began_ms));
         // Such as CreateAlias for an alias that a failover only wants to be sure of.
         let is_only_a_check = !self.has_succeeded && self.work != Work::Cryptography;
-        self.habits.has_refusal(code, seen.key) && !is_in_drought || is_only_a_check
+        // An operation that never finds its key is broken, even if it always was.
+        let is_misconfigured = !self.has_succeeded && seen.lacks_key();
+        self.habits.has_refusal(code, seen.key) && !is_in_drought && !is_misconfigured
+            || is_only_a_check
     }
 
     /// Returns the outages that the operation's own requests show. They may overlap.
     pub(super) fn outages(&self) -> Vec<Outage<'a>> {
         let mut outages = self.waits_for_a_success();
         outages.extend(self.requests.iter().map(|seen| self.wait_for_the_response(seen)));
-        outages.extend(self.series_of_refusals());
+        outages.extend(self.series_of_errors());
         outages
     }
 
@@ -161,44 +171,80 @@ impl<'a> Operation<'a> {
         self.outage(seen, from_ms, (seen.kind.reply != Reply::Pending).then_some(ended_ms))
     }
 
-    /// Returns the unexpected refusals of a cryptographic operation that no retry has made up for.
-    pub(super) fn unhandled_refusals(&self) -> Vec<Seen<'a>> {
-        let retries = self.requests.iter().filter(|it| it.kind.is_retry);
+    fn is_loss(&self, seen: &Seen<'_>) -> bool {
+        self.is_error(seen) && (self.work == Work::Cryptography || seen.refusal().is_none())
+    }
+
+    /// Returns the errors that aren't known to have been retried with success.
+    pub(super) fn possible_losses(&self) -> Vec<Seen<'a>> {
+        // If all jobs send the same data, only its haste tells a retry from the next job.
+        let haste_ms = self.habits.mean_pause_ms().filter(|ms| *ms >= BURST_MS).map(|ms| ms / 4);
+        let possible = self.requests.iter().filter(|it| it.kind.retry == Retry::Possible);
+        let starts_ms: BTreeSet<u64> = possible.map(|it| it.burst.began_ms).collect();
+        let is_retried_in_haste = |seen: &Seen<'_>| {
+            let end_ms = seen.burst.last_end_ms();
+            haste_ms.is_some_and(|ms| starts_ms.range(end_ms..=end_ms + ms).next().is_some())
+        };
+        let errors = self.without_retry(Retry::Certain, |seen| self.is_loss(seen));
+        let others: Vec<_> = errors.iter().filter(|it| !is_retried_in_haste(it)).copied().collect();
+        // An application that retries does so nearly always. Otherwise the haste is a coincidence.
+        if 4 * others.len() <= errors.len() { others } else { errors }
+    }
+
+    /// Returns the selected requests that no retry has followed which is at least this `sure`.
+    fn without_retry(&self, sure: Retry, is_selected: impl Fn(&Seen<'a>) -> bool) -> Vec<Seen<'a>> {
+        let retries = self.requests.iter().filter(|it| it.kind.retry >= sure);
         let retries: BTreeSet<u64> = retries.map(|it| it.burst.last_end_us).collect();
         let is_unhandled = |seen: &&Seen<'a>| {
             let soon = seen.burst.last_end_us..seen.burst.last_end_us + RETRY_MS * 1_000;
-            self.work == Work::Cryptography
-                && seen.refusal().is_some()
-                && self.is_error(seen)
-                && retries.range(soon).next().is_none()
+            is_selected(seen) && retries.range(soon).next().is_none()
         };
         self.requests.iter().filter(is_unhandled).copied().collect()
     }
 
-    /// Returns the times in which the same refusal kept coming. Successes in between don't count:
-    /// new ciphertexts may be readable while all older ones are not.
-    fn series_of_refusals(&self) -> Vec<Outage<'a>> {
+    /// Returns the keys with which a cryptographic operation was refused and never succeeded, each
+    /// with the error code. The application may expect that, or not.
+    pub(super) fn useless_keys(&self) -> Vec<(String, String)> {
+        let successes = self.requests.iter().filter(|seen| seen.is_success());
+        let working: BTreeSet<_> = successes.map(|seen| seen.key).collect();
+        let refusals = self.without_retry(Retry::Possible, |seen| {
+            self.work == Work::Cryptography && !working.contains(&seen.key)
+        });
+        let named = |seen: &Seen<'a>| Some((seen.key?.to_owned(), seen.refusal()?.to_owned()));
+        refusals.iter().filter_map(named).collect::<BTreeMap<_, _>>().into_iter().collect()
+    }
+
+    /// Returns the times in which the same error kept coming. Other successes in between don't
+    /// count: new ciphertexts may be readable while all older ones are not, and one worker may have
+    /// stayed behind.
+    fn series_of_errors(&self) -> Vec<Outage<'a>> {
         let mut by_kind: BTreeMap<&RequestKind, Vec<Seen<'a>>> = BTreeMap::new();
-        for seen in self.unhandled_refusals() {
+        for seen in self.without_retry(Retry::Possible, |seen| self.is_loss(seen)) {
             by_kind.entry(seen.kind).or_default().push(seen);
         }
+        let successes = self.requests.iter().filter(|seen| seen.is_success());
+        let successes: BTreeSet<_> =
+            successes.map(|seen| (seen.kind.region.as_str(), seen.burst.began_ms)).collect();
         let outage = |series: &[Seen<'a>]| {
             let (first, last) = (&series[0], series[series.len() - 1].burst);
             let longest_gap = series.windows(2).map(|it| gap_ms(&it[0], &it[1])).max()?;
-            let has_ended = last.last_end_ms() + 2 * longest_gap < self.times.end_ms;
+            let has_ended =
+                last.last_end_ms() + (2 * longest_gap).min(SERIES_GAP_MS) < self.times.end_ms;
             Some(self.outage(first, first.burst.began_ms, has_ended.then_some(last.last_end_ms())))
         };
-        // A Region that doesn't find a working key doesn't find it between two requests either.
-        let is_lasting = |seen: &Seen<'_>| {
-            matches!(seen.kind.reply, Reply::Refusal { is_key_missing: true, .. })
-                && seen.key.is_some_and(|key| self.habits.has_worked(key))
+        let belongs = |one: &Seen<'a>, next: &Seen<'a>| {
+            if one.refusal().is_none() {
+                let region = one.kind.region.as_str();
+                let between = (region, one.burst.began_ms)..=(region, next.burst.began_ms);
+                return gap_ms(one, next) <= FAILURE_GAP_MS
+                    && successes.range(between).next().is_none();
+            }
+            // A Region that doesn't find a working key doesn't find it between two requests either.
+            let is_lasting =
+                one.lacks_key() && one.key.is_some_and(|it| self.habits.has_worked(it));
+            is_lasting || gap_ms(one, next) <= SERIES_GAP_MS
         };
-        let belongs = |one: &Seen<'_>, next: &Seen<'_>| is_lasting(one) || is_series(one, next);
-        by_kind
-            .values()
-            .flat_map(|refusals| refusals.chunk_by(belongs))
-            .filter_map(outage)
-            .collect()
+        by_kind.values().flat_map(|errors| errors.chunk_by(belongs)).filter_map(outage).collect()
     }
 
     /// Returns the times in which the application didn't call a regular operation, after one of the
@@ -234,11 +280,6 @@ impl<'a> Operation<'a> {
         let key = seen.key.filter(|_| self.habits.has_several_keys());
         Outage { from_ms, to_ms: to_ms.unwrap_or(end_ms), has_ended: to_ms.is_some(), key }
     }
-}
-
-/// Returns whether there is no long pause between two requests.
-pub(super) fn is_series(earlier: &Seen<'_>, later: &Seen<'_>) -> bool {
-    gap_ms(earlier, later) <= SERIES_GAP_MS
 }
 
 fn gap_ms(earlier: &Seen<'_>, later: &Seen<'_>) -> u64 {

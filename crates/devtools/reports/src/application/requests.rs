@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_faults::traffic::{Burst, KINDS_MAX, Reply, RequestKind};
+use meridian_faults::traffic::{Burst, KINDS_MAX, Reply, RequestKind, Work};
 use serde::Serialize;
 
 use crate::tally::Tally;
@@ -39,7 +39,11 @@ impl Requests {
         let targets = self.alias_targets();
         let seen = |(kind, burst): (&'a RequestKind, &'a Burst)| {
             let name = kind.key.name.as_deref();
-            let key = name.and_then(|name| targets.get(name).copied()).or(name);
+            let target = |name| {
+                let targets = targets.get(name)?;
+                targets.get(kind.region.as_str()).or(targets.values().next()).copied()
+            };
+            let key = name.and_then(target).or(name);
             Seen { kind, burst, key }
         };
         let mut all: Vec<_> = ended.chain(pending).map(seen).collect();
@@ -47,15 +51,14 @@ impl Requests {
         all
     }
 
-    /// Returns the key ID behind each alias that has worked. Failed requests name only the alias.
-    fn alias_targets(&self) -> BTreeMap<&str, &str> {
-        let successes =
-            self.ended.iter().map(|(kind, _)| kind).filter(|it| it.reply == Reply::Success);
-        let mut targets = BTreeMap::new();
-        for (alias, id) in
-            successes.filter_map(|it| it.key.alias.as_ref().zip(it.key.name.as_ref()))
-        {
-            targets.entry(alias.as_str()).or_insert(id.as_str());
+    /// Returns the key ID behind each alias, in each Region in which it has worked. Failed requests
+    /// name only the alias.
+    fn alias_targets(&self) -> BTreeMap<&str, BTreeMap<&str, &str>> {
+        let mut targets: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for (kind, _) in self.ended.iter().filter(|(kind, _)| kind.reply == Reply::Success) {
+            if let Some((alias, id)) = kind.key.alias.as_deref().zip(kind.key.name.as_deref()) {
+                targets.entry(alias).or_default().entry(kind.region.as_str()).or_insert(id);
+            }
         }
         targets
     }
@@ -73,6 +76,17 @@ pub(crate) struct Seen<'a> {
 impl<'a> Seen<'a> {
     pub(crate) fn is_success(&self) -> bool {
         self.kind.reply == Reply::Success
+    }
+
+    /// Returns whether it neither uses a key nor changes anything.
+    pub(crate) fn is_read(&self) -> bool {
+        let verbs = ["Get", "List", "Simulate"];
+        self.kind.work == Work::Reads || verbs.iter().any(|it| self.kind.operation.starts_with(it))
+    }
+
+    /// Returns whether a Region has refused it because it has no such key or alias.
+    pub(crate) const fn lacks_key(&self) -> bool {
+        matches!(self.kind.reply, Reply::Refusal { is_key_missing: true, .. })
     }
 
     /// Returns the error code of a refusal.

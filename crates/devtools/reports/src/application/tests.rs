@@ -1,6 +1,6 @@
 //! Runs of 20 s whose first step is at 4 s.
 
-use meridian_faults::traffic::{Burst, KINDS_MAX, KeyUse, Reply, RequestKind};
+use meridian_faults::traffic::{Burst, KINDS_MAX, KeyUse, Reply, RequestKind, Retry};
 
 use super::requests::Requests;
 use super::*;
@@ -45,14 +45,18 @@ fn kind(operation: &str, region: &str, reply: &str, key: &str) -> RequestKind {
             _ => Work::Cryptography,
         },
         region: region.to_owned(),
-        is_retry: reply == "retried",
+        retry: match reply {
+            "retried" => Retry::Certain,
+            "same" => Retry::Possible,
+            _ => Retry::No,
+        },
         key: KeyUse {
             name: Some(id.to_owned()),
             alias: name.starts_with("alias/").then(|| name.to_owned()),
             arn_region: arn_region.map(str::to_owned),
         },
         reply: match reply {
-            "ok" | "retried" => Reply::Success,
+            "ok" | "retried" | "same" => Reply::Success,
             "fail" => Reply::Failure,
             "throttled" => Reply::Throttled,
             "pending" => Reply::Pending,
@@ -73,8 +77,14 @@ fn judge(lines: &str) -> (String, u64, Vec<Pattern>) {
     (worst.subject(), worst.ms / 100, patterns)
 }
 
-fn doubts(lines: &str) -> Vec<String> {
-    Analysis::new(&requests(lines), TIMES, &[4_000], None).doubts()
+/// Returns the longest certain outage in seconds, and the longest possible one or slowdown.
+fn bounds(lines: &str) -> (u64, u64) {
+    let requests = requests(lines);
+    let evidence = Analysis::new(&requests, TIMES, &[4_000], None).evidence();
+    let certain = evidence.iter().flat_map(|it| &it.certain).map(Period::ms).max();
+    let possible = evidence.iter().flat_map(|it| &it.possible).map(|(_, period)| period.ms());
+    let slow = evidence.iter().flat_map(|it| &it.slowdowns).map(|it| it.period.ms());
+    (certain.unwrap_or(0) / 1_000, possible.chain(slow).max().unwrap_or(0) / 1_000)
 }
 
 const MOVES: &str = "Encrypt us ok 0-3900; Encrypt us fail 4000; Encrypt eu ok 4010-19900";
@@ -84,9 +94,9 @@ fn working_applications_have_no_outage() {
     for more in [
         "Decrypt us ok 0-3900; Decrypt eu ok 4050-19900",
         // It tries the lost Region first, every time.
-        "Sign us ok 0-3900; Sign us fail 4000-15900; Sign eu ok 4010-15910; Sign us ok 16000-19900",
+        "Sign us ok 0-3900; Sign us fail 4000-15900; Sign eu retried 4010-15910; Sign us ok 16000-19900",
         // Each Region has its own key.
-        "Sign us ok 0-3900 a; Sign us fail 4000-15900 a; Sign eu ok 4010-19910 b",
+        "Sign us ok 0-3900 a; Sign us fail 4000-15900 a; Sign eu retried 4010-19910 b",
         // Refusals that were normal before.
         "DescribeKey us NotFound 0-3900; DescribeKey us fail 4000; DescribeKey eu NotFound 4010",
         "Sign us ok 0-19900; Sign us NotFound 1000 a; Sign eu NotFound 5000-19900 b",
@@ -205,16 +215,70 @@ fn a_longer_outage_does_not_hide_one_at_the_end() {
 }
 
 #[test]
-fn what_the_requests_leave_open_is_a_doubt() {
-    assert_eq!(doubts(MOVES), [""; 0]);
-    for (rest, expected) in [
-        ("Sign us fail 4000-15900; Sign eu ok 4050-19950", "Sign kept failing in us for 11.9 s"),
-        ("Sign eu Disabled 9000; Sign eu ok 4050-19950", "Sign had 1 refusal of a new kind"),
-        ("Sign us ok 50-3950; Sign us fail 4000; Sign eu ok 4050-19950", "more than 50% of its"),
-        ("Verify us Disabled 0-19900", "Verify never succeeded (DisabledException)"),
+fn an_outage_is_certain_only_if_no_correct_application_sends_its_requests() {
+    const STAYS: &str = "X us ok 0-3900; X us fail 4000-15900; X us ok 16000-19900";
+    let stays = |operation| STAYS.replace('X', operation);
+    for (lines, expected) in [
+        (MOVES.to_owned(), (0, 0)),
+        (stays("Encrypt"), (11, 12)),
+        (stays("RotateKeyOnDemand"), (11, 12)),
+        (format!("{}; DescribeKey eu ok 0-19900", stays("Sign")), (11, 12)),
+        ("Sign us ok 0-3900; Sign us ok 4000 /8000; Sign us ok 12010-19900".to_owned(), (8, 8)),
+        (format!("{MOVES}; Decrypt us ok 0-3900; Decrypt eu NotFound 4000-19900"), (15, 16)),
+        (format!("{MOVES}; Sign us NotFound 0-19900 alias/typo"), (19, 20)),
+        // A cache, a public key or a health check would look the same.
+        (stays("GenerateDataKey"), (0, 12)),
+        (stays("Decrypt"), (0, 12)),
+        (stays("Verify"), (0, 12)),
+        (stays("AssumeRole"), (0, 12)),
+        (format!("{}; GenerateDataKey us ok 0", stays("Encrypt")), (0, 12)),
+        (format!("{MOVES}; {}", stays("Sign")), (0, 12)),
+        // So would asking two Regions at once.
+        (format!("{}; Sign eu ok 10-19910", stays("Sign")), (0, 11)),
+        ("Sign us pending 4000 /16000; Sign eu ok 10-19910".to_owned(), (0, 16)),
+        // The application may not have needed it any more.
+        ("Sign us ok 0-3900; Sign us fail 4000".to_owned(), (0, 16)),
+        // One of two workers has died.
+        (format!("{MOVES}; Encrypt us ok 50-3950"), (0, 13)),
     ] {
-        let found = doubts(&format!("Sign us ok 0-3900; {rest}"));
-        assert!(found.len() == 1 && found[0].contains(expected), "{rest}: {found:?}");
+        assert_eq!(bounds(&lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_key_that_never_works_is_named_although_another_one_does() {
+    let requests = requests(&format!("{MOVES}; Encrypt us NotFound 0-19900 alias/typo"));
+    let evidence = Analysis::new(&requests, TIMES, &[4_000], None).evidence();
+    assert_eq!(evidence[0].useless_keys, [("alias/typo".into(), "NotFoundException".into())]);
+}
+
+#[test]
+fn the_next_job_with_the_same_data_is_no_retry() {
+    for (successes, expected) in [
+        ("same 4010-9910", 0),
+        ("same 4060-9960", 60),
+        ("same 4010-6910; Sign eu same 7060-9960", 60),
+        ("retried 4060-9960", 0),
+    ] {
+        let requests =
+            requests(&format!("Sign us ok 0-3900; Sign us fail 4000-9900; Sign eu {successes}"));
+        let evidence = Analysis::new(&requests, TIMES, &[4_000], None).evidence();
+        assert_eq!(evidence[0].possible_losses.len(), expected, "{successes}");
+    }
+}
+
+#[test]
+fn one_lost_job_at_the_failover_and_one_at_a_restart_are_no_outage() {
+    assert_eq!(bounds(&format!("{MOVES}; Encrypt us fail 18000")), (0, 0));
+}
+
+#[test]
+fn a_slow_rhythm_is_no_silence() {
+    for (lines, expected) in
+        [("Sign us ok 0; Sign eu ok 9000", None), ("Sign us ok 0-900", Some(902))]
+    {
+        let requests = requests(lines);
+        assert_eq!(Analysis::new(&requests, TIMES, &[], None).silent_since(20_000), expected);
     }
 }
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use meridian_faults::recovery::Batch;
 use meridian_faults::traffic::Work;
 use meridian_model::Clock;
 use meridian_system::plural::counted;
@@ -21,9 +22,10 @@ use serde::Serialize;
 
 pub use self::losses::{CHANGE_INTERVAL, Loss};
 pub use self::steps::{Promotion, StepKind, StepRun};
-use crate::application::{Analysis, Mistake, OperationRto, Times};
-use crate::checks::{self, Check};
+use crate::application::{Analysis, Mistake, OperationRto, Period, Times};
+use crate::checks::{self, Check, Doubt, Verdict};
 use crate::history::History;
+use crate::probe::ProbeRun;
 use crate::render::junit;
 use crate::tally::Tally;
 use crate::timeline::{Source, Timeline, longest_gap, total};
@@ -32,12 +34,7 @@ use crate::timeline::{Source, Timeline, longest_gap, total};
 pub const PAGE_FILE: &str = "report.html";
 const FILES: [&str; 4] = [PAGE_FILE, "report.json", "junit.xml", "history.json"];
 /// What each of [`FILES`] contains, to tell it from a file of the user's with the same name.
-const SIGNS: [&str; 4] = [
-    " · Meridian</title>",
-    "\n  \"rto\": [",
-    " errors=\"0\" skipped=\"0\" time=\"",
-    "{\"requests\":",
-];
+const SIGNS: [&str; 4] = [" · Meridian</title>", "\n  \"rto\": [", junit::SIGN, "{\"requests\":"];
 
 const WORKS: [Work; 5] =
     [Work::Cryptography, Work::Reads, Work::Changes, Work::SharedChanges, Work::Iam];
@@ -45,7 +42,7 @@ const WORKS: [Work; 5] =
 /// The requests and the output of the application.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ApplicationRun {
-    /// Its command line.
+    /// Its command line; empty if it runs elsewhere.
     pub command: String,
     /// Number of its starts.
     pub starts: u32,
@@ -56,6 +53,17 @@ pub struct ApplicationRun {
     /// The first failures.
     pub failures: Vec<String>,
     /// The end of its output, at its first failure if there is one.
+    pub output: String,
+}
+
+/// The result of `--check`.
+#[derive(Clone, Debug, Serialize)]
+pub struct CheckRun {
+    /// Its command or URL.
+    pub target: String,
+    /// Why it has failed.
+    pub failure: Option<String>,
+    /// The end of its output.
     pub output: String,
 }
 
@@ -100,7 +108,7 @@ pub struct Findings {
     pub duration: Duration,
     /// The checks, the most important ones first.
     pub checks: Vec<Check>,
-    /// Facts that weaken a passed run.
+    /// Facts that have no effect on the result, such as what the faults never tested.
     pub remarks: Vec<String>,
     /// The steps.
     pub steps: Vec<StepRun>,
@@ -108,6 +116,12 @@ pub struct Findings {
     pub rpo: Vec<Loss>,
     /// The application, if there was one.
     pub application: Option<ApplicationRun>,
+    /// The calls of `--probe`.
+    pub probe: Option<ProbeRun>,
+    /// The result of `--check`.
+    pub check: Option<CheckRun>,
+    /// The data that the application was handed, and where it can be opened.
+    pub data: Vec<Batch>,
     /// The RTO of each of its operations, the longest first.
     pub operations: Vec<OperationRto>,
     /// The known mistakes behind its outages.
@@ -162,13 +176,27 @@ impl Findings {
         work: Option<Work>,
         region: Option<&str>,
     ) -> Option<Rto> {
-        let worst = operations.iter().find(|it| work.is_none_or(|work| it.work == work))?;
+        let of_probe = self.probe.as_ref().filter(|_| work.is_none() && region.is_none());
+        let of_requests = operations.iter().find(|it| work.is_none_or(|work| it.work == work));
+        let worst = of_probe.map(ProbeRun::longest).or(of_requests.map(OperationRto::period))?;
         let requests = total(&self.timeline.select(Source::Application, work, region));
-        let rto = Rto::new(Source::Application, work, region, worst.ms, requests);
+        let rto = Rto::new(Source::Application, work, region, worst.ms(), requests);
         Some(Rto { has_ended: worst.has_ended, ..rto })
     }
 
-    /// Returns a remark if the application has made changes like the lost ones, at the same time.
+    /// Returns the application's longest outage, and what it was measured with.
+    fn longest_outage(&self) -> Option<(Period, String)> {
+        let of_probe = self.probe.as_ref().map(|probe| (probe.longest(), "the probe".to_owned()));
+        of_probe.or_else(|| self.operations.first().map(|worst| (worst.period(), worst.subject())))
+    }
+
+    /// Returns whether only the application's part of the report needs details.
+    fn has_quiet_cluster(&self) -> bool {
+        let is_fine = |it: &Check| it.is_about_application || it.verdict() == Verdict::Passed;
+        self.application.is_some() && self.checks.iter().all(is_fine)
+    }
+
+    /// Returns a finding if the application has made changes like the lost ones, at the same time.
     #[must_use]
     pub fn endangered_changes(&self) -> Option<String> {
         let analysis = self.analysis(None);
@@ -200,12 +228,16 @@ pub struct Report {
     date: String,
     version: &'static str,
     duration_ms: u64,
-    /// True if there are no violations.
+    /// The worst result of any check.
+    pub result: Verdict,
+    /// True if there are neither violations nor doubts.
     pub passed: bool,
     /// The result in one sentence.
     pub verdict: String,
     /// The violations of all checks.
     pub violations: Vec<String>,
+    /// The doubts of all checks.
+    pub doubts: Vec<Doubt>,
     /// Number of faults.
     pub faults: usize,
     /// Number of the probes' requests with a known result.
@@ -229,6 +261,7 @@ impl Report {
     pub fn new(scenario: &str, description: &str, seed: String, findings: Findings) -> Self {
         let violations: Vec<String> =
             findings.checks.iter().flat_map(|it| it.violations.clone()).collect();
+        let result = findings.checks.iter().map(Check::verdict).max().unwrap_or(Verdict::Passed);
         let history = &findings.history;
         let mut report = Self {
             scenario: scenario.to_owned(),
@@ -237,9 +270,11 @@ impl Report {
             date: time_text::date_and_time(SystemClock.now()),
             version: env!("CARGO_PKG_VERSION"),
             duration_ms: millis(findings.duration),
-            passed: violations.is_empty(),
+            result,
+            passed: result == Verdict::Passed,
             verdict: String::new(),
             violations,
+            doubts: findings.checks.iter().flat_map(|it| it.doubts.clone()).collect(),
             faults: findings.steps.iter().filter(|step| step.kind == StepKind::Fault).count(),
             answered: history.answered,
             unanswered: history.unanswered,
@@ -272,23 +307,47 @@ impl Report {
     }
 
     fn judge(&self) -> String {
-        if let Some(first) = self.violations.first() {
-            return format!("Failed: {}.", first.trim_end_matches('.'));
+        let first = self.violations.first().or(self.doubts.first().map(|doubt| &doubt.finding));
+        if let Some(first) = first {
+            return format!("{}: {}.", self.result, first.trim_end_matches('.'));
         }
-        let Findings { checks, operations, remarks, application, .. } = &self.findings;
-        let mut parts = vec![format!("all {} checks succeeded", checks.len())];
-        parts.extend(operations.first().filter(|_| application.is_some()).map(|worst| {
-            format!("the application's longest outage was {worst} ({})", worst.subject())
-        }));
-        parts.extend(self.lost().map(|lost| match lost {
+        let mut parts = vec![format!("all {} checks succeeded", self.findings.checks.len())];
+        match self.findings.longest_outage() {
+            Some((outage, subject)) => parts.push(format!(
+                "the application's longest outage was {} ({subject})",
+                outage.length()
+            )),
+            None => parts.extend(self.losses()),
+        }
+        format!("{}: {}.", self.result, parts.join("; "))
+    }
+
+    fn losses(&self) -> Option<String> {
+        self.lost().map(|lost| match lost {
             0 => "no acknowledged change was lost".to_owned(),
             _ => format!(
                 "the forced promotion discarded {} that the test itself made",
                 counted(lost, "change")
             ),
-        }));
-        parts.extend(remarks.iter().map(|remark| format!("but {remark}")));
-        format!("Passed: {}.", parts.join("; "))
+        })
+    }
+
+    /// Returns all that there is to say about a cluster that has passed its checks.
+    fn cluster_line(&self) -> String {
+        let checks = self.findings.checks.iter().filter(|check| !check.is_about_application);
+        let losses = self.losses().map_or(String::new(), |losses| format!(", and {losses}"));
+        format!("The cluster passed its {}{losses}.", counted(checks.count(), "check"))
+    }
+
+    /// Returns what would settle an inconclusive run, without repetitions.
+    fn advice(&self) -> Vec<&'static str> {
+        let mut advice = Vec::new();
+        for doubt in self.doubts.iter().filter(|_| self.result == Verdict::Inconclusive) {
+            if !advice.contains(&doubt.advice) {
+                advice.push(doubt.advice);
+            }
+        }
+        advice
     }
 
     fn lost(&self) -> Option<usize> {
@@ -358,20 +417,21 @@ impl Report {
     }
 
     fn junit(&self) -> String {
-        let case = |check: &Check| junit::Case {
-            name: check.name.clone(),
-            failures: check.violations.clone(),
+        let case = |check: &Check| {
+            let doubts = check.doubts.iter().map(|it| format!("{}. {}", it.finding, it.advice));
+            let reasons = check.violations.iter().cloned().chain(doubts).collect();
+            junit::Case { name: check.name.clone(), verdict: check.verdict(), reasons }
         };
-        let Findings { checks, application, duration, mistakes, .. } = &self.findings;
+        let Findings { checks, application, check, duration, mistakes, .. } = &self.findings;
         let mut cases: Vec<_> = checks.iter().map(case).collect();
-        // A CI server shows only the failures, so the first one carries the advice.
-        if let Some(failed) = cases.iter_mut().find(|case| !case.failures.is_empty()) {
-            failed
-                .failures
-                .extend(mistakes.iter().map(|it| format!("{} {}", it.finding, it.advice)));
+        // A CI server hides the cases that have passed, so the first other one carries the advice.
+        if let Some(first) = cases.iter_mut().find(|case| case.verdict == self.result) {
+            first.reasons.extend(mistakes.iter().map(|it| format!("{} {}", it.finding, it.advice)));
         }
-        let output = application.as_ref().map_or("", |it| &it.output);
-        junit::document(&self.scenario, duration.as_secs_f64(), &cases, output)
+        let outputs =
+            application.iter().map(|it| &it.output).chain(check.iter().map(|it| &it.output));
+        let output: String = outputs.map(String::as_str).collect();
+        junit::document(&self.scenario, duration.as_secs_f64(), &cases, &output)
     }
 }
 

@@ -5,21 +5,20 @@ use meridian_faults::traffic::Work;
 use meridian_system::plural::counted;
 
 use super::plots::{self, NOTICEABLE_MS};
-use super::{ApplicationRun, Report, Rto, StepKind, StepRun, seconds, work_name};
-use crate::application::{Mistake, OperationRto};
-use crate::checks::Check;
+use super::{ApplicationRun, Findings, Report, Rto, StepKind, StepRun, seconds, work_name};
+use crate::application::{Mistake, OperationRto, Period};
+use crate::checks::{Check, Verdict};
 use crate::render::{Cell, Page, Tone, badge, card, part, stat, table};
 
 pub(super) fn render(report: &Report) -> String {
     let findings = &report.findings;
     let content = html! {
         @if let Some(run) = &findings.application { (application(report, run)) }
-        (cluster(report))
-    };
-    let tone = match (report.passed, findings.remarks.is_empty()) {
-        (true, true) => Tone::Good,
-        (true, false) => Tone::Warn,
-        (false, _) => Tone::Bad,
+        @if findings.has_quiet_cluster() {
+            (part("The cluster", &report.cluster_line()))
+        } @else {
+            (cluster(report))
+        }
     };
     let page = Page {
         title: format!("Failover test: {}", report.scenario),
@@ -30,53 +29,88 @@ pub(super) fn render(report: &Report) -> String {
             findings.cluster.clone(),
             format!("seed {}", report.seed),
         ],
-        verdict: (tone, report.verdict.clone()),
+        verdict: (tone(report.result), report.verdict.clone()),
         content,
     };
     page.render()
 }
 
-fn application(report: &Report, run: &ApplicationRun) -> Markup {
-    let findings = &report.findings;
-    let output_note = if run.failed > 0 { "until its first failure" } else { "" };
-    html! {
-        (part("Your application", "These figures come from its requests, as the gateway saw them."))
-        @if !findings.mistakes.is_empty() { (mistakes(&findings.mistakes)) }
-        @if !findings.operations.is_empty() {
-            (application_figures(&findings.operations))
-            (operations(&findings.operations))
-            (plots::of_application(findings))
-        }
-        (checks(findings.checks.iter().filter(|check| check.is_about_application)))
-        (card("Output", output_note, &html! { pre { "$ " (run.command) "\n" (run.output) } }))
+const fn tone(verdict: Verdict) -> Tone {
+    match verdict {
+        Verdict::Passed => Tone::Good,
+        Verdict::Inconclusive => Tone::Warn,
+        Verdict::Failed => Tone::Bad,
     }
 }
 
-fn mistakes(mistakes: &[Mistake]) -> Markup {
+fn application(report: &Report, run: &ApplicationRun) -> Markup {
+    let findings = &report.findings;
+    let source = if findings.probe.is_some() {
+        "Its probe decides the outage. Its requests, as the gateway saw them, only explain it."
+    } else {
+        "These figures come from its requests, as the gateway saw them."
+    };
+    let output_note = if run.failed > 0 { "until its first failure" } else { "" };
+    html! {
+        (part("Your application", source))
+        (paragraphs("What would settle it", &report.advice()))
+        @if !findings.mistakes.is_empty() { (mistakes(report.result, &findings.mistakes)) }
+        @if let Some((outage, subject)) = findings.longest_outage() {
+            (application_figures(findings, outage, &subject))
+            (plots::of_application(findings))
+        }
+        (checks(findings.checks.iter().filter(|check| check.is_about_application)))
+        @if !findings.operations.is_empty() { (operations(&findings.operations)) }
+        (paragraphs("Also worth knowing", &findings.remarks))
+        @if findings.has_quiet_cluster() { (steps(&findings.steps)) }
+        @if !run.command.is_empty() { (output("Output", output_note, &run.command, &run.output)) }
+        @if let Some(check) = &findings.check {
+            (output("Output of the check", "", &check.target, &check.output))
+        }
+    }
+}
+
+fn paragraphs(title: &str, texts: &[impl AsRef<str>]) -> Markup {
+    let content = html! { @for text in texts { p.advice { (text.as_ref()) } } };
+    html! { @if !texts.is_empty() { (card(title, "", &content)) } }
+}
+
+fn output(title: &str, note: &str, command: &str, text: &str) -> Markup {
+    card(title, note, &html! { pre { "$ " (command) "\n" (text) } })
+}
+
+fn mistakes(result: Verdict, mistakes: &[Mistake]) -> Markup {
     let content = html! {
         @for mistake in mistakes { p.advice { strong { (mistake.finding) } " " (mistake.advice) } }
     };
-    card("What went wrong, and how to fix it", "", &content)
+    let verb = if result == Verdict::Failed { "went" } else { "may have gone" };
+    card(&format!("What {verb} wrong, and how to fix it"), "", &content)
 }
 
-/// Returns the figures of an application. The worst operation must be the first one.
-fn application_figures(operations: &[OperationRto]) -> Markup {
-    let worst = &operations[0];
-    let (subject, from) = (worst.subject(), seconds(worst.from_ms));
-    let outage = if worst.has_not_recovered() && !worst.has_ended {
-        format!("{subject} stopped working at {from} and never recovered.")
+fn application_figures(findings: &Findings, outage: Period, subject: &str) -> Markup {
+    let from = seconds(outage.from_ms);
+    let note = if outage.is_lasting() {
+        format!("It began at {from}, and {subject} never recovered.")
     } else {
-        format!("{subject} had the longest wait for a successful response, starting at {from}.")
+        format!("It began at {from}, and lasted until {subject} succeeded again.")
     };
-    let sum =
-        |count: fn(&OperationRto) -> u64| operations.iter().map(count).sum::<u64>().to_string();
+    let sum = |count: fn(&OperationRto) -> u64| {
+        findings.operations.iter().map(count).sum::<u64>().to_string()
+    };
     html! {
-        (stat("Longest outage (RTO)", &worst.to_string(), &outage))
-        (stat("Succeeded", &sum(|it| it.successes), "These requests got a successful response."))
-        (stat("Failed", &sum(|it| it.failures),
-            "These got a server error, were throttled, or got no response."))
-        (stat("Refused", &sum(|it| it.refusals),
-            "A working Region turned these down, for example with NotFoundException."))
+        (stat("Longest outage (RTO)", &outage.length(), &note))
+        @if let Some(probe) = &findings.probe {
+            (stat("Jobs done", &probe.successes.to_string(), "These calls of the probe succeeded."))
+            (stat("Jobs failed", &probe.failures.to_string(), "These calls of the probe failed."))
+            (stat("Requests that went wrong", &sum(|it| it.failures + it.refusals),
+                "The application may have retried these, or done without them."))
+        } @else {
+            (stat("Succeeded", &sum(|it| it.successes), "These got a successful response."))
+            (stat("Failed", &sum(|it| it.failures),
+                "These got a server error, were throttled, or got no response."))
+            (stat("Refused", &sum(|it| it.refusals),
+                "A working Region turned these down, for example with NotFoundException."))
+        }
     }
 }
 
@@ -84,7 +118,7 @@ fn operations(operations: &[OperationRto]) -> Markup {
     let row = |rto: &OperationRto| {
         let start = if rto.ms >= NOTICEABLE_MS { seconds(rto.from_ms) } else { "–".to_owned() };
         let counts = [rto.successes, rto.failures, rto.refusals];
-        [Cell::text(&rto.subject()), outage(rto.ms, &rto.to_string()), Cell::number(&start)]
+        [Cell::text(&rto.subject()), outage(rto.ms, &rto.period().length()), Cell::number(&start)]
             .into_iter()
             .chain(counts.map(|count| Cell::number(&count.to_string())))
             .collect()
@@ -105,7 +139,7 @@ fn cluster(report: &Report) -> Markup {
     let losses = report.explained_losses();
     html! {
         (part("The cluster",
-            "The test measures it with its own clients, the probes, which call every Region \
+            "The test measures it with its own clients, which call every Region \
              several times a second."))
         (cluster_figures(report))
         @if !losses.is_empty() {
@@ -138,7 +172,7 @@ fn cluster_figures(report: &Report) -> Markup {
         let sentence = match lost {
             0 => format!("All {acknowledged} acknowledged changes survived."),
             _ => format!(
-                "The probes lost {} out of {acknowledged}, all made within a period of this \
+                "The test lost {} out of {acknowledged}, all made within a period of this \
                  length.",
                 counted(lost, "acknowledged change")
             ),
@@ -158,20 +192,17 @@ fn outages_by_region(report: &Report) -> Markup {
     let rows: Vec<Vec<Cell>> = report.probe_rows().into_iter().map(row).collect();
     let regions = report.findings.regions.iter().map(String::as_str);
     let titles: Vec<&str> = ["Requests", "All Regions"].into_iter().chain(regions).collect();
-    let note = "Values up to 0.3 s are just the pause between two probes.";
+    let note = "Values up to 0.3 s are just the pause between two requests.";
     card("Longest outage in each Region", note, &table(&titles, &rows))
 }
 
 fn checks<'a>(checks: impl Iterator<Item = &'a Check>) -> Markup {
     let row = |check: &Check| {
-        let result = if check.violations.is_empty() {
-            badge(Tone::Good, "Passed")
-        } else {
-            badge(Tone::Bad, "Failed")
-        };
+        let result = badge(tone(check.verdict()), &check.verdict().to_string());
         let details = html! {
             span.muted { (check.evidence) }
             @for violation in &check.violations { p { (violation) } }
+            @for doubt in &check.doubts { p { (doubt.finding) } }
         };
         vec![Cell::text(&check.name), Cell::Text(details), Cell::Number(result)]
     };
@@ -185,7 +216,7 @@ fn steps(steps: &[StepRun]) -> Markup {
     let row = |step: &StepRun| {
         let actor = match step.kind {
             StepKind::Fault => "Fault",
-            StepKind::Failover | StepKind::Command => "Operator",
+            StepKind::Failover | StepKind::Command | StepKind::Restart => "Operator",
             StepKind::Takeover => "Automatic",
         };
         let hits = step.hits.map(|hits| format!("{hits} requests and messages were affected"));

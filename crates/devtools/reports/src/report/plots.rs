@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use meridian_system::time_text::millis;
 
 use super::{Findings, Loss, StepKind, work_name};
-use crate::application::OperationRto;
+use crate::application::Period;
 use crate::render::chart::{Axis, Bar, Chart, Line, highest, lanes};
 use crate::render::{Tone, card};
 use crate::tally::Tally;
@@ -38,7 +38,8 @@ pub(super) fn of_application(findings: &Findings) -> Markup {
     let content = html! {
         (plots.lanes("Steps", &plots.steps()))
         (plots.lanes("Longest outages", &plots.outages()))
-        (plots.rates("Successes per second", Source::Application, |it| it.successes))
+        (plots.jobs())
+        (plots.rates("Successful requests per second", Source::Application, |it| it.successes))
         (plots.rates("Failures and refusals per second", Source::Application,
             |it| it.failures + it.refusals))
         (plots.latency("Slowest successful request", Source::Application))
@@ -89,7 +90,9 @@ impl<'a> Plots<'a> {
         for step in &self.findings.steps {
             let (name, tone) = match step.kind {
                 StepKind::Fault => ("fault", Tone::Bad),
-                StepKind::Failover | StepKind::Command => ("operator", Tone::Plain),
+                StepKind::Failover | StepKind::Command | StepKind::Restart => {
+                    ("operator", Tone::Plain)
+                }
                 StepKind::Takeover => ("automatic", Tone::Good),
             };
             let bar = bar(step.from_ms, step.to_ms, step.name.clone(), tone);
@@ -105,11 +108,31 @@ impl<'a> Plots<'a> {
     }
 
     fn outages(&self) -> Lanes {
-        let lane = |rto: &OperationRto| {
-            let bar = bar(rto.from_ms, rto.from_ms + rto.ms, rto.to_string(), Tone::Warn);
-            (rto.operation.clone(), vec![bar])
+        let Findings { probe, operations, .. } = self.findings;
+        let of_probe = probe.iter().map(|probe| ("Probe", probe.longest()));
+        let all = of_probe.chain(operations.iter().map(|it| (it.operation.as_str(), it.period())));
+        let lane = |(name, outage): (&str, Period)| {
+            (name.to_owned(), vec![bar(outage.from_ms, outage.to_ms, outage.length(), Tone::Warn)])
         };
-        self.findings.operations.iter().filter(|it| it.ms >= NOTICEABLE_MS).map(lane).collect()
+        all.filter(|(_, outage)| outage.ms() >= NOTICEABLE_MS).map(lane).collect()
+    }
+
+    fn jobs(&self) -> Markup {
+        let Some(probe) = &self.findings.probe else { return html! {} };
+        let line = |(name, tone, result): (&str, Tone, bool)| {
+            let point = |slots: &Range<u64>| {
+                let position =
+                    |slot: u64| probe.calls.partition_point(|it| it.period.to_ms < slot * SLOT_MS);
+                let calls = &probe.calls[position(slots.start)..position(slots.end)];
+                let count = calls.iter().filter(|it| it.has_succeeded == Some(result)).count();
+                let rate = number(count as u64) / seconds(self.window * SLOT_MS);
+                Some((seconds(slots.end * SLOT_MS), rate))
+            };
+            let points = self.points.iter().map(point).collect();
+            Line { name: name.to_owned(), tone, is_dashed: !result, points }
+        };
+        let lines = [("done", Tone::Good, true), ("failed", Tone::Bad, false)].map(line);
+        self.chart("Probe calls per second", &Axis::covering(highest(&lines), 3, ""), &lines)
     }
 
     fn losses(&self) -> Lanes {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meridian_faults::Fault;
 use meridian_system::time_text::millis;
 use serde::Serialize;
 
@@ -15,6 +16,8 @@ pub enum StepKind {
     Failover,
     /// A program.
     Command,
+    /// A restart of the application.
+    Restart,
     /// An automatic takeover, which the cluster carries out on its own.
     Takeover,
 }
@@ -25,7 +28,7 @@ impl StepKind {
     pub const fn can_force(self) -> bool {
         match self {
             Self::Failover | Self::Command => true,
-            Self::Fault | Self::Takeover => false,
+            Self::Fault | Self::Restart | Self::Takeover => false,
         }
     }
 }
@@ -58,6 +61,9 @@ pub struct StepRun {
     pub problem: Option<String>,
     /// Its Regions, if it is a forced promotion.
     pub promotion: Option<Promotion>,
+    /// Its fault, if it has begun one.
+    #[serde(skip)]
+    pub fault: Option<Fault>,
 }
 
 impl StepRun {
@@ -74,6 +80,7 @@ impl StepRun {
             result: String::new(),
             problem: None,
             promotion: None,
+            fault: None,
         }
     }
 }

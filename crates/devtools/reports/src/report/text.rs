@@ -14,32 +14,45 @@ const NAME_WIDTH: usize = 26;
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.write_application(f)?;
-        self.write_cluster(f)?;
-        let Findings { checks, application, mistakes, .. } = &self.findings;
+        if self.findings.has_quiet_cluster() {
+            writeln!(f, "\n{}", self.cluster_line())?;
+        } else {
+            self.write_cluster(f)?;
+        }
+        let Findings { checks, application, check, mistakes, remarks, .. } = &self.findings;
+        remarks.iter().try_for_each(|remark| writeln!(f, "{remark}"))?;
         writeln!(f)?;
-        if let Some(application) = application.as_ref().filter(|it| it.failed > 0) {
-            let lines: Vec<&str> = application.output.lines().collect();
+        let of_application = application.iter().filter(|it| it.failed > 0).map(|it| &it.output);
+        let of_check = check.iter().filter(|it| it.failure.is_some()).map(|it| &it.output);
+        for output in of_application.chain(of_check) {
+            let lines: Vec<&str> = output.lines().collect();
             for line in &lines[lines.len().saturating_sub(OUTPUT_LINES)..] {
                 writeln!(f, "  | {line:.400}")?;
             }
         }
         writeln!(f, "{}", self.verdict)?;
-        for violation in checks.iter().filter_map(|check| check.violations.first()).skip(1) {
-            writeln!(f, "  Also: {violation}.")?;
-        }
+        let decisive = checks.iter().filter(|check| check.verdict() == self.result);
+        let findings = decisive.filter_map(|check| {
+            check.violations.first().or(check.doubts.first().map(|doubt| &doubt.finding))
+        });
+        findings.skip(1).try_for_each(|finding| writeln!(f, "  Also: {finding}."))?;
         for mistake in mistakes {
             writeln!(f, "  Why: {}\n  Fix: {}", mistake.finding, mistake.advice)?;
         }
-        Ok(())
+        self.advice().iter().try_for_each(|advice| writeln!(f, "  To settle it: {advice}"))
     }
 }
 
 impl Report {
     fn write_application(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let operations = &self.findings.operations;
-        let Some(longest) = operations.iter().map(|it| it.operation.len()).max() else {
-            return Ok(());
-        };
+        let Findings { operations, probe, .. } = &self.findings;
+        let of_probe =
+            probe.iter().map(|it| ("Probe", it.longest(), [it.successes, 0, it.failures]));
+        let of_operations = operations.iter().map(|it| {
+            (it.operation.as_str(), it.period(), [it.successes, it.refusals, it.failures])
+        });
+        let rows: Vec<_> = of_probe.chain(of_operations).collect();
+        let Some(longest) = rows.iter().map(|(name, ..)| name.len()).max() else { return Ok(()) };
         let width = longest.max(NAME_WIDTH);
         write!(f, "\n{:<1$}", "Your application", width + 2)?;
         writeln!(
@@ -47,9 +60,9 @@ impl Report {
             "{:>16}{:>12}{:>12}{:>12}",
             "longest outage", "succeeded", "refused", "failed"
         )?;
-        for rto in operations {
-            write!(f, "  {:<width$}{rto:>16}", rto.operation)?;
-            writeln!(f, "{:>12}{:>12}{:>12}", rto.successes, rto.refusals, rto.failures)?;
+        for (name, outage, [successes, refusals, failures]) in rows {
+            write!(f, "  {name:<width$}{:>16}", outage.length())?;
+            writeln!(f, "{successes:>12}{refusals:>12}{failures:>12}")?;
         }
         Ok(())
     }

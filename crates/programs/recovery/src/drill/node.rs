@@ -110,6 +110,7 @@ async fn decrypt(
         tls: None,
         endpoint: None,
         signed: None,
+        late_grants: Vec::new(),
     };
     let body = json!({"CiphertextBlob": sample.ciphertext}).to_string();
     node.services().kms.call(context, Request::decode(Operation::Decrypt, body.as_bytes())?).await

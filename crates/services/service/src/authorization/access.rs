@@ -536,7 +536,11 @@ impl<'a> Access<'a> {
         let spend = move |steps| self.steps.spend(steps) && search.spend(steps);
         let of_caller =
             std::iter::once_with(move || Some(grants.allowing(key_id, names(), wanted()?, spend)));
-        by_id.chain(of_caller.flatten().flatten())
+        let has_arrived = move |grant: &&Arc<GrantRecord>| {
+            !self.context().late_grants.contains(&grant.grant_id)
+                || self.named_grants.on(key_id).any(|named| named == grant.grant_id)
+        };
+        by_id.chain(of_caller.flatten().flatten()).filter(has_arrived)
     }
 
     fn resolve(

@@ -127,6 +127,7 @@ impl ForwardedOrigin {
             tls: None,
             endpoint,
             signed,
+            late_grants: Vec::new(),
         }
     }
 }

@@ -60,6 +60,7 @@ fn context_of(caller: &Arc<Caller>) -> CallContext {
         tls: None,
         endpoint: None,
         signed: None,
+        late_grants: Vec::new(),
     }
 }
 

@@ -71,9 +71,12 @@ fn remarks<'a>(faults: impl Iterator<Item = &'a Fault>) -> BTreeMap<Region, Mark
             FaultKind::Freeze => "frozen",
             FaultKind::Partition => "cut off",
             FaultKind::Delay => "delayed",
-            FaultKind::Error | FaultKind::Throttle | FaultKind::Hang | FaultKind::LoseResponse => {
-                "disturbed"
-            }
+            FaultKind::Error
+            | FaultKind::Throttle
+            | FaultKind::Hang
+            | FaultKind::LoseResponse
+            | FaultKind::Reset
+            | FaultKind::LateGrants => "disturbed",
         };
         let node =
             if let Nodes::One(node) = target.nodes { format!("#{node} ") } else { String::new() };

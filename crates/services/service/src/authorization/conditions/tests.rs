@@ -79,6 +79,7 @@ impl Decision {
             tls: None,
             endpoint: self.endpoint.clone(),
             signed: None,
+            late_grants: Vec::new(),
         };
         let now = Timestamp::from_millis(1_660_171_107_475);
         let global = Global { context: &context, state: &self.state, now, tags: None };

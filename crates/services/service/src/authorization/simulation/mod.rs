@@ -105,6 +105,7 @@ pub(crate) fn context_of(caller: Caller) -> CallContext {
         tls: None,
         endpoint: None,
         signed: None,
+        late_grants: Vec::new(),
     }
 }
 
