@@ -12,10 +12,11 @@ import re
 import selectors
 import subprocess
 import tempfile
+import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from meridian_kms import program
+from meridian_kms import drills, program
 from meridian_kms.faults import Faults
 from meridian_kms.program import MeridianError
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     import boto3
 
 _TIMEOUT_SECONDS = 120
+_REPLICA_SETTINGS = ("Policy", "BypassPolicyLockoutSafetyCheck", "Description", "Tags")
 _SERVER_URL = re.compile(r"https?://[\w.:\[\]-]+/?", re.ASCII)
 
 
@@ -139,6 +141,46 @@ class Cluster:
     def kms(self, region: str | None = None, **settings: Any) -> Any:
         """Returns a KMS client for the root user of the account 000000000000."""
         return self.client("kms", region, **settings)
+
+    def replicated_key(self, alias: str | None = None, **settings: Any) -> str:
+        """Creates a multi-Region key that is usable in every Region, and returns its ID.
+
+        `settings` are those of `create_key`. The replicas get the same policy, tags and alias.
+        """
+        primary = self.kms()
+        key_id: str = primary.create_key(MultiRegion=True, **settings)["KeyMetadata"]["KeyId"]
+        shared = {name: settings[name] for name in _REPLICA_SETTINGS if name in settings}
+        for region in self.regions[1:]:
+            primary.replicate_key(KeyId=key_id, ReplicaRegion=region, **shared)
+        deadline = time.monotonic() + _TIMEOUT_SECONDS
+        for region in self.regions:
+            kms = self.kms(region)
+            while kms.describe_key(KeyId=key_id)["KeyMetadata"]["KeyState"] == "Creating":
+                if time.monotonic() > deadline:
+                    raise MeridianError(f"the replica in {region} did not become usable")
+                time.sleep(0.005)
+            if alias is not None:
+                kms.create_alias(AliasName=alias, TargetKeyId=key_id)
+        return key_id
+
+    def drill(
+        self,
+        scenario: drills.Word = "aws-outage",
+        *,
+        application: str | Sequence[drills.Word] = (),
+        probe: drills.Job | None = None,
+        check: drills.Job | None = None,
+        lose: str | None = None,
+        out: drills.Word | None = None,
+    ) -> dict[str, Any]:
+        """Runs `meridian chaos run` on this cluster. Raises `DrillError` unless the drill passes.
+
+        `probe` and `check` are URLs, commands or functions. A function fails if it raises an
+        exception, or returns `False` or a number other than 0. Returns the content of report.json.
+        """
+        arguments = [os.fspath(scenario), f"--endpoint={self.endpoint_url}"]
+        arguments += [f"--lose={lose}"] if lose else []
+        return drills.run(arguments, application, {"probe": probe, "check": check}, out)
 
     def advance_clock(
         self, step: datetime.timedelta = datetime.timedelta(), **parts: float
