@@ -1,6 +1,6 @@
 """Encrypts and decrypts with a multi-Region key, and switches Regions when one fails.
 
-meridian chaos run region-lost --failover -- python failover_boto3.py
+meridian chaos run aws-outage -- python failover_boto3.py
 """
 
 import os
@@ -16,6 +16,7 @@ IMPATIENT = Config(
     connect_timeout=1, read_timeout=1, retries={"mode": "standard", "total_max_attempts": 1}
 )
 PATIENCE_SECONDS = 10
+THROTTLING_CODES = ("ThrottlingException", "Throttling")  # KMS uses the first, and STS the second
 
 
 def is_outage(error: BaseException | None) -> bool:
@@ -25,7 +26,7 @@ def is_outage(error: BaseException | None) -> bool:
     """
     if isinstance(error, ClientError):
         status: int = error.response["ResponseMetadata"]["HTTPStatusCode"]
-        return status >= 500 or error.response["Error"]["Code"] == "ThrottlingException"
+        return status >= 500 or error.response["Error"]["Code"] in THROTTLING_CODES
     return isinstance(error, ConnectionError | HTTPClientError)
 
 
@@ -56,7 +57,7 @@ def main() -> None:
     while True:
         blob = kms.call("encrypt", KeyId=key_id, Plaintext=b"hello")["CiphertextBlob"]
         assert kms.call("decrypt", KeyId=key_id, CiphertextBlob=blob)["Plaintext"] == b"hello"
-        time.sleep(0.05)
+        time.sleep(-time.monotonic() % 0.1)  # ten jobs a second
 
 
 if __name__ == "__main__":

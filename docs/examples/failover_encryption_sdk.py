@@ -1,7 +1,7 @@
 """Uses the AWS Encryption SDK with a multi-Region key, and switches Regions when one fails.
 
 pip install 'aws-encryption-sdk[MPL]'
-meridian chaos run region-lost --failover -- python failover_encryption_sdk.py
+meridian chaos run aws-outage -- python failover_encryption_sdk.py
 """
 
 import os
@@ -62,7 +62,7 @@ def main() -> None:
     while True:
         message = keyrings.call(sdk.encrypt, b"hello")
         assert keyrings.call(sdk.decrypt, message) == b"hello"
-        time.sleep(0.05)
+        time.sleep(-time.monotonic() % 0.1)  # ten jobs a second
 
 
 if __name__ == "__main__":

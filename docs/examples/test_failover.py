@@ -1,7 +1,5 @@
 """Failover tests that use Meridian's pytest fixture. Run them with `pytest test_failover.py`."""
 
-import time
-
 import pytest
 from botocore.exceptions import ClientError
 from failover_boto3 import FailoverKms
@@ -14,15 +12,10 @@ pytestmark = pytest.mark.meridian(regions=REGIONS)
 
 @pytest.fixture
 def key_id(meridian: Cluster) -> str:
-    key_id: str = meridian.kms().create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
-    meridian.kms().replicate_key(KeyId=key_id, ReplicaRegion="eu-west-1")
-    europe = meridian.kms("eu-west-1")
-    while europe.describe_key(KeyId=key_id)["KeyMetadata"]["KeyState"] == "Creating":
-        time.sleep(0.01)
-    return key_id
+    return meridian.replicated_key()
 
 
-@pytest.mark.parametrize("kind", ["stop", "freeze", "error", "throttle", "lose-response"])
+@pytest.mark.parametrize("kind", ["stop", "freeze", "error", "throttle", "reset", "lose-response"])
 def test_the_other_region_decrypts(meridian: Cluster, key_id: str, kind: str) -> None:
     kms = FailoverKms(REGIONS)
     blob = kms.call("encrypt", KeyId=key_id, Plaintext=b"hello")["CiphertextBlob"]

@@ -59,7 +59,7 @@ def test_the_examples_for_failover_tests(python: pathlib.Path, tmp_path: pathlib
     documents = python.parents[1] / "share/doc/meridian"
     assert (documents / "deploy/docker-compose.yml").exists()
     shutil.copytree(documents / "examples", tmp_path / "examples")
-    assert "6 passed" in run(python, "-m", "pytest", tmp_path / "examples")
+    assert "7 passed" in run(python, "-m", "pytest", tmp_path / "examples")
     scenario = """
         duration = "4s"
         regions = ["us-east-1", "eu-west-1"]

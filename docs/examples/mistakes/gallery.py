@@ -1,29 +1,40 @@
 """Shared code for the applications in this directory: a failover client and a timed main loop.
 
-Run any of them with `broken` or `fixed`:
+Run any of them with `broken` or `fixed`. Those whose names begin with `correct` take no argument.
 
     meridian chaos run region-lost --failover -- python key_arn.py broken
+
+With PORT set, they do their jobs whenever a probe asks for that:
+
+    export PORT=8080
+    meridian chaos run region-lost --probe http://127.0.0.1:8080 -- python key_arn.py broken
 """
 
+import contextlib
+import http.server
 import json
 import os
+import pathlib
 import signal
 import sys
 import time
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import Any
 
 import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-if sys.argv[1:] not in (["broken"], ["fixed"]):
+IS_CORRECT = pathlib.Path(sys.argv[0]).name.startswith("correct")
+if not IS_CORRECT and sys.argv[1:] not in (["broken"], ["fixed"]):
     sys.exit(f"usage: {sys.argv[0]} broken|fixed")
 
-IS_FIXED = sys.argv[1] == "fixed"
+IS_FIXED = sys.argv[1:] == ["fixed"]
 REGIONS = os.environ["MERIDIAN_REGIONS"].split(",")
 KEY_ID = os.environ["MERIDIAN_KEY_ID"]
 IMPATIENT = Config(connect_timeout=1, read_timeout=1, retries={"total_max_attempts": 1})
+AWS_ERRORS = (BotoCoreError, ClientError)
 FAILURE_TIMES: list[float] = []
 
 
@@ -47,7 +58,7 @@ def is_outage(error: Exception) -> bool:
     if not isinstance(error, ClientError):
         return True
     status: int = error.response["ResponseMetadata"]["HTTPStatusCode"]
-    return status >= 500 or error.response["Error"]["Code"] == "ThrottlingException"
+    return status >= 500 or error.response["Error"]["Code"] in ("ThrottlingException", "Throttling")
 
 
 class Failover:
@@ -70,7 +81,7 @@ class Failover:
         for _ in self.clients[1:]:
             try:
                 return request(self.clients[0])
-            except (BotoCoreError, ClientError) as error:
+            except AWS_ERRORS as error:
                 if not self.moves_on(error):
                     raise
                 self.clients.append(self.clients.pop(0))
@@ -80,35 +91,54 @@ class Failover:
         return self.attempt(lambda client: getattr(client, operation)(**parameters))
 
 
-def serve(**jobs: Callable[[], object]) -> None:
-    """Runs the jobs in turn, and survives their errors like a web server does.
+class JobLog:
+    """Times each job's longest wait for a success, which is an outage if a request failed in it."""
 
-    After SIGTERM, it prints each job's longest wait for a success, in seconds. A wait also counts
-    as an outage if a request failed during it.
-    """
-    waiting_since: dict[str, float] = {}
-    waits, outages = dict.fromkeys(jobs, 0.0), dict.fromkeys(jobs, 0.0)
+    def __init__(self, jobs: dict[str, Callable[[], object]]) -> None:
+        self.jobs = jobs
+        self.waiting_since: dict[str, float] = {}
+        self.waits = dict.fromkeys(jobs, 0.0)
+        self.outages = dict.fromkeys(jobs, 0.0)
 
-    def note_wait(name: str) -> None:
-        seconds = time.monotonic() - waiting_since[name]
-        waits[name] = max(waits[name], seconds)
-        if FAILURE_TIMES and FAILURE_TIMES[-1] >= waiting_since[name]:
-            outages[name] = max(outages[name], seconds)
+    def run_all(self) -> bool:
+        """Runs each job, survives its errors like a web server does, and says if all succeeded."""
+        for name, job in self.jobs.items():
+            self.waiting_since.setdefault(name, time.monotonic())
+            with contextlib.suppress(Exception):
+                job()
+                self.note_wait(name)
+                del self.waiting_since[name]
+        return not self.waiting_since
+
+    def note_wait(self, name: str) -> None:
+        seconds = time.monotonic() - self.waiting_since[name]
+        self.waits[name] = max(self.waits[name], seconds)
+        if FAILURE_TIMES and FAILURE_TIMES[-1] >= self.waiting_since[name]:
+            self.outages[name] = max(self.outages[name], seconds)
+
+    def show(self) -> None:
+        for name in self.waiting_since:
+            self.note_wait(name)
+        print(json.dumps({"waits": self.waits, "outages": self.outages}), flush=True)
+
+
+def serve(exit_code: Callable[[], int] = lambda: 0, **jobs: Callable[[], object]) -> None:
+    """Runs the jobs ten times a second, or for each request to PORT. Prints its log at SIGTERM."""
+    log = JobLog(jobs)
 
     def stop(*_: object) -> None:
-        for name in waiting_since:
-            note_wait(name)
-        print(json.dumps({"waits": waits, "outages": outages}), flush=True)
-        sys.exit()
+        log.show()
+        os._exit(exit_code())  # doesn't wait for threads
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            status = HTTPStatus.OK if log.run_all() else HTTPStatus.SERVICE_UNAVAILABLE
+            self.send_response_only(status)
+            self.end_headers()
 
     signal.signal(signal.SIGTERM, stop)
+    if "PORT" in os.environ:
+        http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
     while True:
-        for name, job in jobs.items():
-            waiting_since.setdefault(name, time.monotonic())
-            try:
-                job()
-            except (BotoCoreError, ClientError):
-                continue
-            note_wait(name)
-            del waiting_since[name]
-        time.sleep(0.1)
+        log.run_all()
+        time.sleep(-time.monotonic() % 0.1)

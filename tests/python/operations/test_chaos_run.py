@@ -26,7 +26,7 @@ BETWEEN_REGIONS = [
     "slow-links",
     "throttled",
 ]
-BUILT_IN = {*BETWEEN_REGIONS, "region-lost", "leader-lost", "random"}
+BUILT_IN = {*BETWEEN_REGIONS, "aws-outage", "region-lost", "leader-lost", "random"}
 
 SHORT = """
 duration = "4s"
@@ -114,8 +114,7 @@ def test_the_rto_agrees_with_an_independent_client(local, tmp_path):
     assert gap_ms > 5900
     assert rto_ms(report, "probes", "cryptography", US) == pytest.approx(gap_ms, rel=0.1)
     assert rto_ms(report, "application", None, None) == pytest.approx(gap_ms, rel=0.1)
-    [violation] = report["violations"]
-    assert violation.startswith("Encrypt was down for")
+    assert report["verdict"].startswith("Failed: Encrypt was down for")
 
 
 @pytest.mark.timed
@@ -144,13 +143,15 @@ def test_endless_output_stays_text_and_a_hung_application_ends(local, tmp_path):
             sys.stdout.buffer.write(b"<script>alert(1)</script> ]]> \x1b[31m\0\xff\n" * 1000)
     """
     report = chaos_runs.run(tmp_path, SHORT, local.flag, application=python(script))
-    [violation] = report["violations"]
-    assert violation.endswith("it may be hanging")
+    assert report["verdict"].startswith("Inconclusive: the application had to be killed")
+    assert "so it may be hanging" in str(report["doubts"])
     assert has_ended((tmp_path / "pid").read_text())
     page = (tmp_path / "chaos-report/report.html").read_text()
     assert "&lt;script&gt;" in page and "<script" not in page and len(page) < 200_000
     suite = xml.etree.ElementTree.parse(tmp_path / "chaos-report/junit.xml").find("testsuite")
-    assert suite.get("failures") == "1" and "<script>" in suite.findtext("system-out")
+    assert suite.get("failures") == "0" and "<script>" in suite.findtext("system-out")
+    errors = suite.findall("testcase/error")
+    assert suite.get("errors") == str(len(errors)) and "Pass --probe" in errors[1].text
 
 
 def test_a_crash_a_failed_command_and_a_fault_without_effect_fail(local, tmp_path):
@@ -165,7 +166,7 @@ def test_a_crash_a_failed_command_and_a_fault_without_effect_fail(local, tmp_pat
     report = chaos_runs.run(tmp_path, scenario, local.flag, application=python(script))
     violations = "\n".join(report["violations"])
     assert report["verdict"].startswith("Failed: the application was terminated by signal")
-    assert "`error, Sign` had no effect" in violations
+    assert "`error, Sign` had no effect" in str(report["doubts"])
     assert f"exited with code 3: no {US}" in violations
 
 
@@ -179,7 +180,7 @@ def test_an_application_that_cannot_start_ends_the_run(local, tmp_path):
 @pytest.mark.timed
 @pytest.mark.parametrize(
     ("region", "verdict"),
-    [(US, "Failed: ListKeys stopped working at"), (EU, "but the application didn't use any Region")],
+    [(US, "Inconclusive: ListKeys may have been down for ≥"), (EU, "Inconclusive: no fault reached the application")],
 )
 def test_an_outage_until_the_end(local, tmp_path, region, verdict):
     scenario = f"""
@@ -190,6 +191,7 @@ def test_an_outage_until_the_end(local, tmp_path, region, verdict):
         import boto3, botocore.config, contextlib, time
         once = botocore.config.Config(retries={{"total_max_attempts": 1}})
         kms = boto3.client("kms", "{region}", config=once)
+        boto3.client("kms", "{US}").list_aliases()  # not enough to depend on that Region
         failures = 0  # it gives up after 3 s, shortly before the fault ends
         while True:
             with contextlib.suppress(Exception):
@@ -233,7 +235,7 @@ def test_a_stopped_run_leaves_no_fault_and_no_process(local, tmp_path, stop):
     wait_until(local.faults.active, "the fault", 60)
     os.kill(process.pid, stop)
     if stop != signal.SIGKILL:
-        assert chaos_runs.finish(tmp_path, process)["violations"] == ["the run was interrupted"]
+        assert chaos_runs.finish(tmp_path, process)["verdict"] == "Inconclusive: the run was interrupted."
         assert local.faults.active() == []
     process.wait()
     pids = (tmp_path / "pids").read_text().split()
@@ -255,7 +257,7 @@ def test_a_fault_is_cleared_if_the_run_is_interrupted_before_it_knows_its_id(loc
         process.send_signal(signal.SIGINT)
         wait_until(lambda: has_ended((tmp_path / "pid").read_text()), "the interruption")
         relay.release.set()
-        assert chaos_runs.finish(tmp_path, process)["violations"] == ["the run was interrupted"]
+        assert chaos_runs.finish(tmp_path, process)["verdict"] == "Inconclusive: the run was interrupted."
     assert local.faults.active() == []
 
 
@@ -284,7 +286,7 @@ def test_the_scenario_of_the_guide_is_valid(tmp_path):
 def test_built_in_scenarios_are_listed():
     assert set(json.loads(meridian("chaos", "list", "--json"))) == BUILT_IN
     assert "[[steps]]" in meridian("chaos", "show", "random", "--random-seed=3")
-    meridian("chaos", "run", "region_lost", fails="neither a file nor a built-in scenario (leader-lost")
+    meridian("chaos", "run", "region_lost", fails="neither a file nor a built-in scenario (aws-outage")
 
 
 @pytest.mark.timed
@@ -308,7 +310,7 @@ def test_an_example_survives_a_scenario_in_regions_of_one_node(tmp_path, scenari
     "scenario",
     [
         "leader-lost",
-        *(pytest.param(name, marks=pytest.mark.long) for name in [*BETWEEN_REGIONS, "random"]),
+        *(pytest.param(name, marks=pytest.mark.long) for name in [*BETWEEN_REGIONS, "random", "aws-outage"]),
     ],
 )
 def test_the_example_survives_a_built_in_scenario(tmp_path, scenario):

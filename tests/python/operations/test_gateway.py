@@ -340,6 +340,7 @@ def test_production_nodes_and_gateways_refuse_faults(tmp_path):
     with linked(tmp_path, [US]) as [us]:
         meridian(*stop, f"--endpoint={us.url()}", fails="set api.danger_allow_faults")
         assert http(f"{us.url()}/faults", "PUT", b"[]")[0] == 403
+        assert http(f"{us.url()}/faults/recovery", "POST", b"{}")[0] == 403
         assert error_of(client(us.url(), US).list_keys) == "UnrecognizedClientException"
         with gateway(tmp_path, urls(us)) as url:
             meridian(*stop, f"--endpoint={url}", fails="start it with --danger-allow-faults")

@@ -72,7 +72,7 @@ def test_an_application_with_kms_s3_and_sqs_survives_a_lost_region(moto, tmp_pat
     monkeypatch.setenv("AWS_ENDPOINT_URL", moto)
     application = [sys.executable, chaos_runs.EXAMPLES / "orders_with_s3_and_sqs.py"]
     report = chaos_runs.run(tmp_path, "region-lost", application=application)
-    assert (report["violations"], chaos_runs.steady_remarks(report)) == ([], [])
+    assert (report["violations"], chaos_runs.steady_doubts(report)) == ([], [])
     placed = {it["operation"]: it["successes"] for it in report["operations"]}["GenerateDataKey"]
     direct = boto3.client(
         "s3", "us-east-1", **credentials({"AccessKeyId": "a", "SecretAccessKey": "b"})

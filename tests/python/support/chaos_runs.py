@@ -38,7 +38,7 @@ def python(script):
     return [sys.executable, "-c", script]
 
 
-def start(folder, scenario, *options, application=(), program=None):
+def start(folder, scenario, *options, application=(), program=None, variables=None):
     """`scenario` is a name, or the text of a file."""
     if "\n" in scenario:
         (folder / "scenario.toml").write_text(scenario)
@@ -47,7 +47,7 @@ def start(folder, scenario, *options, application=(), program=None):
     return subprocess.Popen(
         [*command, "--", *application],
         cwd=folder,
-        env=os.environ | {"AWS_EC2_METADATA_DISABLED": "true"},
+        env=os.environ | {"AWS_EC2_METADATA_DISABLED": "true"} | (variables or {}),
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -62,7 +62,8 @@ def finish(folder, process):
         process.kill()
     assert list(pathlib.Path(tempfile.gettempdir()).glob(f"meridian-dev-{process.pid}-*")) == []
     report = json.loads((folder / "chaos-report/report.json").read_text())
-    assert process.returncode == (0 if report["passed"] else 1)
+    assert process.returncode == {"passed": 0, "failed": 1, "inconclusive": 3}[report["result"]]
+    assert report["passed"] == (process.returncode == 0)
     return report
 
 
@@ -85,6 +86,6 @@ def assert_changes_are_lost(report):
         assert loss["from_ms"] > report["steps"][0]["from_ms"] - 1000
 
 
-def steady_remarks(report):
-    """Leaves out the remark about a lower rate of requests, which a busy machine can cause."""
-    return [it for it in report["remarks"] if "% of its rate" not in it]
+def steady_doubts(report):
+    """Leaves out the doubt about a lower rate of requests, which a busy machine can cause."""
+    return [it["finding"] for it in report["doubts"] if "of its earlier rate" not in it["finding"]]
