@@ -146,6 +146,10 @@ async fn repeated_envelopes_are_acknowledged_and_change_nothing() {
     assert!(from_east.incoming.duplicates >= 4, "{from_east:?}");
     assert!(from_east.incoming.refused.is_empty(), "{from_east:?}");
 
+    // The link from the third Region stores something too, once it connects.
+    let europe = region(EUROPE);
+    west.log.until("its addresses", |state| state.peer_addresses(&europe).is_some()).await;
+
     // Recorded envelopes are sent again to the Region that they were created for.
     let recorded = middle.relay.envelopes().borrow().clone();
     let before: Vec<_> = west.log.state().rows().collect();
