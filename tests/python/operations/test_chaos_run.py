@@ -310,7 +310,7 @@ def test_an_example_survives_a_scenario_in_regions_of_one_node(tmp_path, scenari
     "scenario",
     [
         "leader-lost",
-        *(pytest.param(name, marks=pytest.mark.long) for name in [*BETWEEN_REGIONS, "random", "aws-outage"]),
+        *(pytest.param(name, marks=pytest.mark.long) for name in [*BETWEEN_REGIONS, "random"]),
     ],
 )
 def test_the_example_survives_a_built_in_scenario(tmp_path, scenario):

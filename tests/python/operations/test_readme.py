@@ -1,9 +1,8 @@
 """The uses in README.md that need no containers. tests/compose has the fourth."""
 
-import json
-
 import pytest
 
+import chaos_runs
 from own_deployment import meridian
 from processes import START_SECONDS, STOP_SECONDS, wait_until
 from readme_uses import Shell, Use, used_ports
@@ -42,9 +41,13 @@ def check_with_report(heading, directory):
 
 
 @pytest.mark.timed
+def test_the_example_passes_the_drill(tmp_path):
+    check_with_report("Test a failover", tmp_path)
+
+
+@pytest.mark.timed
 def test_a_failover_needs_no_promotion(tmp_path):
-    page = check_with_report("Test a failover", tmp_path)
-    report = json.loads(page.with_suffix(".json").read_text())
+    report = chaos_runs.run(tmp_path, "region-lost", "--failover")
     assert report["violations"] == []
     [takeover] = [step for step in report["steps"] if step["kind"] == "takeover"]
     assert takeover["name"].endswith("takes over from us-east-1")

@@ -185,10 +185,15 @@ impl<'a> Operation<'a> {
             let end_ms = seen.burst.last_end_ms();
             haste_ms.is_some_and(|ms| starts_ms.range(end_ms..=end_ms + ms).next().is_some())
         };
-        let errors = self.without_retry(Retry::Certain, |seen| self.is_loss(seen));
+        let is_failure = |seen: &Seen<'_>| self.is_loss(seen) && seen.refusal().is_none();
+        let errors = self.without_retry(Retry::Certain, is_failure);
         let others: Vec<_> = errors.iter().filter(|it| !is_retried_in_haste(it)).copied().collect();
         // An application that retries does so nearly always. Otherwise the haste is a coincidence.
-        if 4 * others.len() <= errors.len() { others } else { errors }
+        let mut losses = if 4 * others.len() <= errors.len() { others } else { errors };
+        // The next job would have been refused too, so a success after a refusal is a retry.
+        losses
+            .extend(self.without_retry(Retry::Possible, |it| self.is_loss(it) && !is_failure(it)));
+        losses
     }
 
     /// Returns the selected requests that no retry has followed which is at least this `sure`.
