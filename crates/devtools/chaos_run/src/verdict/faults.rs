@@ -6,6 +6,8 @@ use meridian_system::time_text::millis;
 
 /// By how much the clocks of steps, probes and the gateway can disagree about an event.
 const MARGIN_MS: u64 = 300;
+/// The time within which the rate of requests shows what a blow has done.
+const AFTERMATH_MS: u64 = 6_000;
 
 #[derive(Default)]
 pub(super) struct Faults {
@@ -43,6 +45,10 @@ impl Faults {
             }
             Some(_) | None => self.periods.push(period),
         }
+    }
+
+    pub(super) fn has_blow_shortly_before(&self, at_ms: u64) -> bool {
+        self.blows_ms.iter().any(|blow_ms| (*blow_ms..=blow_ms + AFTERMATH_MS).contains(&at_ms))
     }
 
     /// Returns whether an outage went on until a fault had ended, so that it shows no failover.

@@ -171,7 +171,10 @@ impl Rules<'_> {
     fn weak_spots(&self, evidence: &Evidence) -> Vec<String> {
         let Evidence { operation, useless_keys, slowdowns, .. } = evidence;
         let is_serious = |slow: &&Slowdown| {
-            matches!(self.weigh(&slow.period), Weight::Stalled | Weight::TooLong | Weight::Lasting)
+            // A busy loop slows down with the machine, so a dip at the end needs a cause to count.
+            let has_cause = self.faults.has_blow_shortly_before(slow.period.from_ms);
+            let period = Period { has_ended: slow.period.has_ended || !has_cause, ..slow.period };
+            self.weigh(&period) >= Weight::Stalled
         };
         let slow = slowdowns.iter().find(is_serious).map(|Slowdown { period, percent }| {
             format!(
@@ -279,6 +282,19 @@ mod tests {
         let calls = (0..END_MS).step_by(100).filter_map(call).collect();
         let checks = rules.check_probe(&ProbeRun::new(String::new(), calls, None, END_MS));
         assert!(checks[1].violations[0].starts_with("11.4% of"), "{checks:?}");
+    }
+
+    #[test]
+    fn a_short_slowdown_at_the_end_counts_only_if_a_fault_has_caused_it() {
+        let (limits, faults) = (&Limits::default(), &fault(24_000));
+        let rules = Rules { limits, faults, stall_ms: None, start_ms: 0 };
+        for (from_ms, ms, expected) in [(7_000, 3_000, 1), (27_000, 3_000, 0), (20_000, 11_000, 1)]
+        {
+            let period = Period { from_ms, to_ms: from_ms + ms, has_ended: false };
+            let slowdowns = vec![Slowdown { period, percent: 80 }];
+            let evidence = Evidence { slowdowns, ..Evidence::default() };
+            assert_eq!(rules.weak_spots(&evidence).len(), expected, "{from_ms}");
+        }
     }
 
     #[test]

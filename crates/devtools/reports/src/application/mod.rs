@@ -71,7 +71,7 @@ impl Period {
 }
 
 /// What the requests of one operation show.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Evidence {
     /// The name of the operation.
     pub operation: String,
