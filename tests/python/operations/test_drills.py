@@ -12,7 +12,7 @@ from meridian_kms import Cluster, DrillError, MeridianError, program
 
 import chaos_runs
 from aws_clients import client
-from gateway_process import gateway
+from gateway_process import gateway, http
 from own_deployment import meridian
 from own_regions import EU, US, WEST, error_of, linked
 from processes import wait_until
@@ -245,6 +245,16 @@ def test_a_shell_script_does_not_hide_the_exit_code_of_the_application(local, tm
         DrillError, match="Failed: the application was stopped, and exited with code 7"
     ):
         local.drill(scenario(tmp_path), application=application, out=tmp_path / "out")
+
+
+def test_the_success_of_another_caller_is_no_retry(local):
+    refused, allowed = as_role(local, "auditor", EU), as_role(local, "orders", EU)
+    request = {"KeyId": KEY_ID, "Plaintext": b"order"}
+    http(f"{local.endpoint_url}/faults/traffic", "POST", b"true")
+    assert error_of(lambda: refused.encrypt(**request)) == "AccessDeniedException"
+    allowed.encrypt(**request)
+    ended = json.loads(http(f"{local.endpoint_url}/faults/traffic", "POST", b"false")[1])["ended"]
+    assert [kind["retry"] for kind, _ in ended] == ["no", "no"]
 
 
 def test_a_command_that_breaks_nothing_tests_nothing(local, tmp_path):

@@ -1,6 +1,7 @@
 //! What a failover test needs to know about a request and its response.
 //!
-//! Always true: of a plaintext, only a keyed hash is kept, which never leaves the gateway.
+//! Always true: of what was encrypted, only a keyed hash is kept, which never leaves the gateway.
+//! Signed messages and encryption contexts go only to the nodes, which have seen them before.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};

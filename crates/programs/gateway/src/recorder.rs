@@ -1,7 +1,7 @@
 //! Records the requests of applications while a scenario asks for them.
 
 use std::collections::BTreeMap;
-use std::hash::RandomState;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -188,6 +188,13 @@ impl State {
 }
 
 impl Recording<'_> {
+    /// Includes the sender, because one caller's success doesn't make up for another one's refusal.
+    fn fingerprint(&self, operation: &str) -> u64 {
+        let hasher = &self.recorder.hasher;
+        let access_key_id = self.sender.as_ref().map(|sender| &sender.access_key_id);
+        hasher.hash_one((access_key_id, self.request.fingerprint(operation, hasher)))
+    }
+
     fn note_in(&self, ledger: &mut Ledger, kind: &RequestKind, began_ms: u64) {
         let Some(sender) = &self.sender else { return };
         ledger.note_sender(sender, began_ms);
@@ -208,8 +215,7 @@ impl Drop for Recording<'_> {
         let ended_us = self.recorder.now_us();
         let mut state = self.recorder.state();
         if let Some((mut kind, began_us)) = state.pending.remove(&self.number) {
-            let fingerprint = self.request.fingerprint(&kind.operation, &self.recorder.hasher);
-            kind.retry = state.note_reply(fingerprint, &self.reply);
+            kind.retry = state.note_reply(self.fingerprint(&kind.operation), &self.reply);
             kind.reply = self.reply.clone();
             if kind.key.alias.is_some() && kind.key.alias == kind.key.name {
                 kind.key.name = self.response.key_id().or(kind.key.name);

@@ -190,7 +190,7 @@ impl<'a> Operation<'a> {
         let others: Vec<_> = errors.iter().filter(|it| !is_retried_in_haste(it)).copied().collect();
         // An application that retries does so nearly always. Otherwise the haste is a coincidence.
         let mut losses = if 4 * others.len() <= errors.len() { others } else { errors };
-        // The next job would have been refused too, so a success after a refusal is a retry.
+        // The caller's next job would have been refused too, so a success after that is a retry.
         losses
             .extend(self.without_retry(Retry::Possible, |it| self.is_loss(it) && !is_failure(it)));
         losses

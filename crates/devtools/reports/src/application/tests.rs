@@ -94,7 +94,8 @@ fn working_applications_have_no_outage() {
     for more in [
         "Decrypt us ok 0-3900; Decrypt eu ok 4050-19900",
         // It tries the lost Region first, every time.
-        "Sign us ok 0-3900; Sign us fail 4000-15900; Sign eu retried 4010-15910; Sign us ok 16000-19900",
+        "Sign us ok 0-3900; Sign us fail 4000-15900; Sign eu retried 4010-15910; \
+         Sign us ok 16000-19900",
         // Each Region has its own key.
         "Sign us ok 0-3900 a; Sign us fail 4000-15900 a; Sign eu retried 4010-19910 b",
         // Refusals that were normal before.
