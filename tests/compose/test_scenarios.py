@@ -62,7 +62,5 @@ def test_the_benchmark_of_replication(endpoint, tmp_path):
     meridian("fault", "clear", endpoint)
     results = json.loads((tmp_path / "lag.json").read_text())["results"]
     usable = {it["region"]: it for it in results["lags"] if it["measure"] == "call until Enabled"}
-    assert results["errors"] == [] and usable["eu-west-1"]["latency"]["p50_us"] > 160_000
-    assert usable["eu-west-1"]["limit_us"] - usable["us-west-2"]["limit_us"] == pytest.approx(
-        160_000
-    )
+    assert results["errors"] == [] and usable["eu-west-1"]["latency"]["p50_us"] > 40_000
+    assert [usable[region]["limit_us"] for region in ("eu-west-1", "us-west-2")] == [40_000, 0]

@@ -29,11 +29,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     shared = {item.path for item in items if "cluster" in item.fixturenames}
     items.sort(key=lambda item: item.path in shared)
     for item in items:
-        if not (item.get_closest_marker("slow") or item.get_closest_marker("timed")):
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
-        elif "cluster" in item.fixturenames:
-            # Otherwise every worker starts twelve nodes for a test or two, and they starve.
+        if "cluster" in item.fixturenames and groups.group_of(item) != "shared":
+            # Otherwise every worker starts twelve nodes for a few tests, and they starve.
             item.add_marker(pytest.mark.xdist_group("twelve_nodes"))
+        elif not (item.get_closest_marker("slow") or item.get_closest_marker("timed")):
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -25,9 +25,6 @@ pub(crate) struct Arguments {
 /// With `--json`, prints one line with the URLs and the data folder when the cluster is ready.
 pub(crate) fn run(arguments: &Arguments, console: Console) -> Result<Output> {
     logging::start(LogFormat::Text, DEV_FILTER)?;
-    // Each of the many threads would get huge pages of its own, which triples the memory. If the
-    // kernel refuses, that is the only consequence.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
     block_on(serve(arguments, console))?;
     Ok(Output::none())
 }

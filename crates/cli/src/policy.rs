@@ -207,7 +207,7 @@ async fn from_data(
             .await
             .context("reading the node's data")?
             .with_context(|| format!("reading the node's data in {}", data_dir.display()))?;
-    let state = storage.committed_state().await;
+    let state = storage.newest_state().await;
     storage.handle.close(true).await;
     let state = Arc::new(state.context("reading the node's Raft log")?);
     Ok(simulate(&state, simulation, SystemClock.now())?)

@@ -18,6 +18,9 @@ pub(crate) fn protect_memory() {
 pub(crate) fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     protect_memory();
     raise_open_files_limit();
+    // Each of the many threads would get huge pages of its own, which triples the memory. If the
+    // kernel refuses, that is the only consequence.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.context("starting the runtime")?.block_on(work)
 }

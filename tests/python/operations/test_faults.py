@@ -141,9 +141,9 @@ def test_the_benchmark_measures_a_delay_and_knows_its_share(local, tmp_path):
     meridian("bench", "replication", f"--to={EU}", "--key-count=2", endpoint, *files, *credentials)
     lags = json.loads((tmp_path / "lag.json").read_text())["results"]["lags"]
     [usable] = [it for it in lags if it["measure"] == "call until Enabled"]
-    assert min(usable["limit_us"], usable["latency"]["p50_us"]) > 4 * 40_000
+    assert usable["latency"]["p50_us"] > usable["limit_us"] == 40_000
     page = (tmp_path / "lag.html").read_text()
-    assert f"{US} to {EU}" in page and "A new replica is usable in" in page and "src=" not in page
+    assert f"40 ms to {EU}" in page and "A new replica is usable in" in page and "src=" not in page
     [listed] = json.loads(meridian("fault", "list", "--json", endpoint))["faults"]
     assert listed["hits"] > 0
     assert meridian("fault", "clear", listed["id"], endpoint) == "No faults are active.\n"

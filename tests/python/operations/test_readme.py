@@ -56,6 +56,7 @@ def test_a_failover_needs_no_promotion(tmp_path):
     assert [loss for loss in report["rpo"] if loss["lost"]] == []
 
 
+@pytest.mark.timed
 def test_replication_is_measured(tmp_path):
     check_with_report("Measure replication", tmp_path)
 

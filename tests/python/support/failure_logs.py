@@ -3,6 +3,8 @@
 Tests let their processes write into files `*.log` below pytest's temporary folder.
 """
 
+import contextlib
+import os
 import pathlib
 import time
 from collections.abc import Generator
@@ -34,12 +36,17 @@ def pytest_runtest_makereport(
     report = yield
     if report.failed and FOLDER in item.config.stash:
         for log in logs_since(item.config.stash[FOLDER], item.stash[STARTED]):
-            lines = log.read_text(errors="replace").splitlines()
-            report.sections.append((f"end of {log}", "\n".join(lines[-LINES:])))
+            with contextlib.suppress(FileNotFoundError):
+                lines = log.read_text(errors="replace").splitlines()
+                report.sections.append((f"end of {log}", "\n".join(lines[-LINES:])))
     return report
 
 
 def logs_since(folder: pathlib.Path, moment: float) -> list[pathlib.Path]:
-    """The newest logs, the newest one last."""
-    changed = sorted((log.stat().st_mtime, log) for log in folder.rglob("*.log") if log.is_file())
-    return [log for written, log in changed if written >= moment][-FILES_MAX:]
+    """The newest logs, the newest one last. Running servers may remove files at any time."""
+    changed = []
+    for directory, _, names in os.walk(folder):
+        for log in (pathlib.Path(directory, name) for name in names if name.endswith(".log")):
+            with contextlib.suppress(FileNotFoundError):
+                changed.append((log.stat().st_mtime, log))
+    return [log for written, log in sorted(changed) if written >= moment][-FILES_MAX:]

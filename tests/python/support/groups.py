@@ -35,8 +35,9 @@ def group_of(item: pytest.Item) -> str:
             return marker
     # A test that can be skipped needs something that only CI installs.
     needs_more = item.get_closest_marker("programs") or item.get_closest_marker("skipif")
-    if "cluster" in item.fixturenames and not needs_more:
-        return "shared"
+    if "cluster" in item.fixturenames:
+        # The twelve nodes must log no warning, which they can't promise beside other clusters.
+        return "timed" if needs_more else "shared"
     if any(map(item.path.match, RECOVERY_FILES)):
         return "recovery"
     return "deployments"

@@ -126,21 +126,25 @@ def serialize(service: str, operation: str, members: Json) -> tuple[Json, bytes]
 class Caller:
     """A principal at a node that accepts test credentials; by default, the account's root user."""
 
-    def __init__(self, url: str, account: str, key: Sequence[str] = ()) -> None:
+    def __init__(
+        self, url: str, account: str, key: Sequence[str] = (), region: str = REGION
+    ) -> None:
         self.url, self.account, self.key = url, account, key or (account, "test")
+        self.region = region
 
     def sign(self, service: str, operation: str, **members: object) -> Call:
         headers, body = serialize(service, operation, members)
         request = botocore.awsrequest.AWSRequest("POST", f"{self.url}/", headers, body)
         name = service if service == CONSOLE else model(service).signing_name
         credentials = botocore.credentials.Credentials(*self.key)
-        return Call(service, operation, request, botocore.auth.SigV4Auth(credentials, name, REGION))
+        signer = botocore.auth.SigV4Auth(credentials, name, self.region)
+        return Call(service, operation, request, signer)
 
     def call(self, service: str, operation: str, **members: object) -> Response:
         return self.sign(service, operation, **members).expect(OK)
 
     def arn(self, service: str, resource: str) -> str:
-        return f"arn:aws:{service}:{'' if service == 'iam' else REGION}:{self.account}:{resource}"
+        return f"arn:aws:{service}:{'' if service == 'iam' else self.region}:{self.account}:{resource}"
 
     def new_key(self, **members: object) -> str:
         return self.call("kms", "CreateKey", **members)["KeyMetadata"]["Arn"]
@@ -151,4 +155,5 @@ class Caller:
         self.call("iam", "CreateUser", UserName=name)
         self.call("iam", "AttachUserPolicy", UserName=name, PolicyArn=policy)
         key = self.call("iam", "CreateAccessKey", UserName=name)["AccessKey"]
-        return Caller(self.url, self.account, (key["AccessKeyId"], key["SecretAccessKey"]))
+        credentials = (key["AccessKeyId"], key["SecretAccessKey"])
+        return Caller(self.url, self.account, credentials, self.region)

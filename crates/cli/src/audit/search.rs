@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use meridian_api_types::admin::{AuditPage, SearchAudit};
-use meridian_audit::search::{Filter, GapPeriod, Term};
+use meridian_audit::search::{Counts, Filter, GapPeriod, Tally, Term};
 use meridian_model::{AccountId, Clock as _, Timestamp};
 use meridian_system::SystemClock;
 use meridian_system::time_text::{iso_seconds, parse_moment};
@@ -73,8 +73,7 @@ pub(super) fn moment(text: &str) -> Result<Timestamp, String> {
 #[derive(Default)]
 struct Findings {
     records: Vec<(u64, Value)>,
-    /// Number and last time, by principal, operation and error.
-    calls: BTreeMap<[String; 3], (u64, String)>,
+    counts: Counts,
     missing: BTreeMap<u64, String>,
     gaps: BTreeMap<u64, GapPeriod>,
     has_more: bool,
@@ -118,7 +117,7 @@ impl Arguments {
         );
         let found = self.search().await?;
         let (mut value, mut text) = if self.summary { summary(&found) } else { records(&found) };
-        let is_empty = found.records.is_empty() && found.calls.is_empty();
+        let is_empty = found.records.is_empty() && found.counts.tallies().is_empty();
         let is_complete = found.missing.is_empty() && found.gaps.is_empty();
         if is_empty && !is_complete {
             "Nothing was found in the records that could be searched.\n".clone_into(&mut text);
@@ -178,16 +177,20 @@ impl Arguments {
 
     async fn search(&self) -> Result<Findings> {
         let mut found = Findings::default();
-        let (mut positions, mut count, mut counter) = (None, 0, Counter::new());
+        let mut positions = None;
+        let mut counter = Counter::new();
         loop {
-            let wanted =
-                if self.summary { PAGE } else { self.limit as usize - found.records.len() };
-            let search = SearchAudit { filter: self.filter(), positions, limit: wanted.min(PAGE) };
+            let limit = PAGE.min(self.limit as usize - found.records.len());
+            let search =
+                SearchAudit { filter: self.filter(), positions, limit, is_count: self.summary };
             let page: AuditPage = self.place.call(search).await?;
-            count += page.records.len();
+            if self.summary {
+                let too_old = "this node is too old to count calls; ask one that was upgraded";
+                found.counts.add(page.counts.context(too_old)?);
+            }
             for (node, record) in page.records {
                 let parsed = meridian_audit::parse_record(record.as_bytes());
-                found.add(node, parsed.unwrap_or(Value::String(record)), self.summary);
+                found.records.push((node, parsed.unwrap_or(Value::String(record))));
             }
             found.missing.extend(page.missing);
             found.gaps.extend(page.gaps);
@@ -198,20 +201,15 @@ impl Arguments {
                 return Ok(found);
             }
             positions = Some(page.positions);
-            counter.report(|| format!("Found {count} records so far"));
+            counter.report(|| format!("Found {} records so far", found.count()));
         }
     }
 }
 
 impl Findings {
-    fn add(&mut self, node: u64, record: Value, is_summary: bool) {
-        if !is_summary {
-            return self.records.push((node, record));
-        }
-        let call = [principal(&record), cell(&record["eventName"]), cell(&record["errorCode"])];
-        let (count, last) = self.calls.entry(call).or_default();
-        *count += 1;
-        *last = cell(&record["eventTime"]).max(std::mem::take(last));
+    fn count(&self) -> u64 {
+        let counted: u64 = self.counts.tallies().values().map(|tally| tally.count).sum();
+        counted + self.records.len() as u64
     }
 }
 
@@ -221,7 +219,11 @@ fn gap_json(node: u64, gap: GapPeriod) -> Value {
 
 /// Returns a text of a record without the characters that control a terminal.
 fn cell(value: &Value) -> String {
-    value.as_str().map_or_else(|| "-".to_owned(), |text| text.replace(char::is_control, " "))
+    printable(value.as_str())
+}
+
+fn printable(text: Option<&str>) -> String {
+    text.map_or_else(|| "-".to_owned(), |text| text.replace(char::is_control, " "))
 }
 
 fn principal(record: &Value) -> String {
@@ -250,7 +252,11 @@ fn records(found: &Findings) -> (Value, String) {
 fn summary(found: &Findings) -> (Value, String) {
     let mut table = Table::new(["PRINCIPAL", "OPERATION", "ERROR", "CALLS", "LAST"]);
     let mut calls = Vec::new();
-    for ([principal, operation, error], (count, last)) in &found.calls {
+    for (call, Tally { count, last }) in found.counts.tallies() {
+        let principal = printable(call.principal.as_deref());
+        let operation = printable(Some(&call.operation));
+        let error = printable(call.error.as_deref());
+        let last = iso_seconds(*last);
         table.add([
             principal.clone(),
             operation.clone(),
@@ -258,7 +264,7 @@ fn summary(found: &Findings) -> (Value, String) {
             count.to_string(),
             last.clone(),
         ]);
-        let error = Some(error).filter(|error| *error != "-");
+        let error = Some(error).filter(|_| call.error.is_some());
         calls.push(json!({"principal": principal, "operation": operation, "error": error, "count": count, "last": last}));
     }
     (json!({"calls": calls}), table.to_string())

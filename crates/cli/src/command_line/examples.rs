@@ -165,6 +165,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("fault clear", ""),
     ("bench replication", "--key-count 10 --report lag.html"),
     ("bench replication", "--delay 1ms,50ms --cases keys --out report.json"),
+    ("bench replication", "--rate 200 --duration 1m --threshold p99=65ms --baseline report.json"),
     ("bench throughput", "--operations Encrypt,Decrypt --concurrency 8"),
     ("conformance", "--endpoint http://127.0.0.1:7600 --region us-east-1"),
     ("clock advance", "7d"),

@@ -52,8 +52,10 @@ impl Arguments {
     }
 
     async fn admit_everywhere(&self, console: Console) -> Result<Output> {
+        // The runbook admits a Region right after its nodes have been started.
+        let client = self.place.node.client()?;
         let cluster =
-            ClusterSurvey::survey(&self.place.node.client()?, self.place.region.as_ref()).await?;
+            ClusterSurvey::survey_after_elections(&client, self.place.region.as_ref()).await?;
         if let Some(region) = &self.restored {
             super::require_available(&cluster, region)?;
         }

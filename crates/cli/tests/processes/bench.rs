@@ -12,14 +12,15 @@ fn links_are_simulated_measured_and_drawn() {
     let svg = temp.path().join("lag.svg");
     let line = "bench replication --delay 2ms --jitter 1ms --loss 1% --region-count 2 \
                 --nodes-per-region 1 --random-seed 5 --key-count 2 --bulk-keys 20 \
-                --burst 10 --clients 4 \
+                --burst 10 --clients 4 --cases keys,changes,bulk,burst,catch-up,promotion \
+                --rate 10 --duration 500ms \
                 --plot-outage 600ms";
     let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     arguments.extend(["--out".to_owned(), text(&json), "--plot".to_owned(), text(&svg)]);
     let process = Process::start_with("bench", &arguments, &std::collections::BTreeMap::new());
     let ended = process.wait_end();
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(ended.stdout.contains("seed 5"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("Random seed: 5"), "{}", ended.stdout);
 
     let report: Value =
         serde_json::from_slice(&std::fs::read(json).expect("written")).expect("JSON");

@@ -27,7 +27,7 @@ pub struct Timing {
     pub snapshot: Duration,
     /// Timeout for the request of a read index from the leader.
     pub read_index: Duration,
-    /// Timeout of a forwarded request.
+    /// Timeout of a forwarded request. A leader that still answers pings gets three times as long.
     pub forward: Duration,
     /// Timeout for the transfer of leadership, for example when the leader shuts down. A follower
     /// that has asked for a transfer waits as long for the former leader's response.
@@ -64,6 +64,11 @@ impl Timing {
     /// Returns the time after a heartbeat at which the next one should have arrived.
     pub(crate) fn overdue(&self) -> Duration {
         self.heartbeat * 3 / 2
+    }
+
+    /// Returns how long a leader waits for entries that could carry its commit index.
+    pub(crate) fn commit_notice(&self) -> Duration {
+        self.heartbeat / 5
     }
 
     pub(crate) fn engine(&self, group: &str) -> Result<Config, ConfigError> {

@@ -40,6 +40,7 @@ pub use link::config::LinkTiming;
 pub use link::dialer::{InvalidAddress, PeerAddress};
 pub use link::introductions::Introduced;
 pub use link::metrics::LinkMetrics;
+pub use link::offers::PendingOffer;
 pub use link::status::{
     IncomingStatus, LagSummary, LinkProblem, LinkStatus, OutgoingStatus, VersionRange,
 };

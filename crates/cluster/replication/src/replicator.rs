@@ -19,6 +19,7 @@ use crate::backup_calls::{BackupCaller, BackupHandler, BackupServer, HandlerSlot
 pub use crate::link::config::ReplicatorConfig;
 use crate::link::context::{Credentials, LeaderHint, Link, LinkContext, WitnessNodes};
 use crate::link::dialer::{InvalidAddress, PeerAddress, PeerNodes};
+use crate::link::offers::PendingOffer;
 use crate::link::status::{IncomingStatus, LinkStatus, OutgoingStatus};
 use crate::local::{AskHandler, LocalRegion, MaterialResealer};
 use crate::receive::receiver::LinkServer;
@@ -178,6 +179,24 @@ impl Replicator {
         within: Duration,
     ) -> Result<Bytes, AskError> {
         ask::ask(&self.site, region, question, within).await
+    }
+
+    /// Returns whether a replica of `key_id` may be offered to `region` without asking it first.
+    /// That needs a working link, because a reservation lasts until the other Region answers.
+    #[must_use]
+    pub fn may_offer_replica(&self, key_id: KeyId, region: &Region) -> bool {
+        let overdue = self.site.timing.heartbeat * 3 / 2;
+        let reported = self.site.link(region).and_then(|link| link.offers.recent_report(overdue));
+        reported.is_some_and(|theirs| {
+            self.site.local.state().may_offer_replica(key_id, region, &theirs)
+        })
+    }
+
+    /// Keeps a client's request, which travels with an offer to [`AskHandler::accepts_offer`] in
+    /// `region`. Returns `None` if the request has to be sent with [`Self::ask`].
+    #[must_use]
+    pub fn prepare_offer(&self, region: &Region, request: Bytes) -> Option<PendingOffer> {
+        self.site.link(region)?.offers.hold(request)
     }
 
     /// Sends a short request to the leader of a Region or of a witness, as [`Self::ask`] does. A

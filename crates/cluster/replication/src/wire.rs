@@ -10,7 +10,18 @@ tonic::include_proto!("meridian.link.v1");
 /// Oldest protocol version that this build supports.
 pub const VERSION_MIN: u32 = 2;
 /// Newest protocol version that this build supports.
-pub const VERSION_MAX: u32 = 2;
+pub const VERSION_MAX: u32 = 3;
+/// The version from which an envelope can hold several messages, and clients' requests.
+pub(crate) const VERSION_WITH_BATCHES: u32 = 3;
+
+/// Maximum number of messages in an envelope, which the receiver applies without a break.
+pub(crate) const ENVELOPE_MESSAGES_MAX: usize = 256;
+
+/// Maximum number of bytes in flight on a link. The last envelope may exceed it.
+pub const WINDOW_BYTES: usize = 4 << 20;
+
+/// The least that a frame takes of the window, because handling it costs memory too.
+pub(crate) const FRAME_BYTES_MIN: usize = 1 << 10;
 
 /// Maximum size of a request or a response of [`ask`](crate::Replicator::ask), in bytes. The
 /// largest message is much smaller: a new replica with its policy, tags and description is one row
@@ -30,6 +41,11 @@ impl LinkFrame {
     #[must_use]
     pub fn new(body: impl Into<link_frame::Body>) -> Self {
         Self { body: Some(body.into()) }
+    }
+
+    /// Returns how much of the window this frame takes.
+    pub(crate) fn weight(&self) -> usize {
+        prost::Message::encoded_len(self).max(FRAME_BYTES_MIN)
     }
 }
 

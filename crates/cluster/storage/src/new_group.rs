@@ -161,6 +161,15 @@ impl NodeStorage {
         let end = self.log.read_committed().await?.map_or(0, |id| id.index + 1);
         Ok(replay(self, end).await?.state)
     }
+
+    /// Returns the state after the whole log. After a crash, the last entries may have been
+    /// acknowledged although this node doesn't know that they are committed.
+    ///
+    /// # Errors
+    /// If the log cannot be read.
+    pub async fn newest_state(&mut self) -> io::Result<RegionState> {
+        Ok(replay(self, u64::MAX).await?.state)
+    }
 }
 
 /// Applies the entries before the index `end` to a copy of the stored state.

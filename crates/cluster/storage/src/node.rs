@@ -2,9 +2,9 @@
 //!
 //! The log is the source of truth. The state is loaded from the state image if that is complete and
 //! consistent with the log, otherwise from the snapshot. Without either it is empty. The engine
-//! then replays the rest of the log. An image that is inconsistent with the log is discarded and
-//! written again. If entries are missing between the state and the first entry of the log, the node
-//! does not start.
+//! then replays the rest of the log. An image that is inconsistent with the log is discarded.
+//! If entries are missing between the state and the first entry of the log, the node does not
+//! start.
 
 pub(crate) mod repair;
 
@@ -111,7 +111,7 @@ impl NodeStorage {
         let log = LogStore::open_on(&create_subfolder(path, "raft")?, disk.clone())?;
         let mut start = Start::new(folder, partition, log)?;
         let mut images = Images::open(create_subfolder(path, "state")?)?;
-        let from_image = match images.load(&owner.region, partition)? {
+        let from_image = match images.load(&owner.region, partition, &disk)? {
             Some((state, position)) if start.is_consistent(&position)? => Some((state, position)),
             Some((_, position)) => {
                 tracing::warn!(
@@ -123,15 +123,12 @@ impl NodeStorage {
             }
             None => None,
         };
-        let is_image = from_image.is_some();
         let (state, position) = match from_image {
             Some(loaded) => loaded,
             None => start.load_snapshot()?,
         };
         let marks = start.accept(&state)?;
-        let outdated = (!is_image).then(|| (state.clone(), position.clone()));
-        let image = ImageWriter::start(images, outdated, disk.clone())
-            .map_err(|source| StorageError::io("start a thread for", path, source))?;
+        let image = ImageWriter::new(Some(images), disk.clone());
         start.finish(state, position, marks, image, disk, Arc::clone(dir))
     }
 }
@@ -148,7 +145,7 @@ impl<L: NodeLog + Clone> NodeStorage<L> {
         let (state, position) = start.load_snapshot()?;
         let marks = start.accept(&state)?;
         let disk = Disk::simulated(path);
-        start.finish(state, position, marks, ImageWriter::without_image(disk.clone()), disk, dir)
+        start.finish(state, position, marks, ImageWriter::new(None, disk.clone()), disk, dir)
     }
 }
 

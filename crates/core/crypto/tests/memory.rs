@@ -309,7 +309,7 @@ fn prepared_keys_leave_no_copy() {
         let encoded = material.encode();
         let mut secret = match spec {
             KeySpec::Rsa2048 => encoded.expose()[720..752].to_vec(), // within the second prime
-            KeySpec::MlKem768 => encoded.expose()[1..33].to_vec(),   // d; z is stored elsewhere
+            KeySpec::MlKem768 => encoded.expose()[33..65].to_vec(),  // z; `encoded_form` has d
             KeySpec::Sm2 => in_montgomery_form(&encoded.expose()[1..]),
             _ => encoded.expose()[1..].to_vec(),
         };

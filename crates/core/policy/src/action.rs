@@ -3,6 +3,7 @@
 //! AWS KMS Developer Guide, "AWS KMS permissions".
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use crate::json::Json;
 
@@ -103,8 +104,9 @@ const _: () = assert!(NAMES.len() <= 64, "a set has a bit for each action");
 impl ActionSet {
     /// The actions whose names in lower case satisfy `filter`.
     pub(crate) fn of(filter: impl Fn(&str) -> bool) -> Self {
-        let passing =
-            FULL_NAMES.iter().enumerate().filter(|(_, name)| with_lower_case(name, &filter));
+        static LOWER_CASE: LazyLock<Vec<String>> =
+            LazyLock::new(|| FULL_NAMES.iter().map(|name| name.to_ascii_lowercase()).collect());
+        let passing = LOWER_CASE.iter().enumerate().filter(|(_, name)| filter(name));
         Self(passing.fold(0, |set, (number, _)| set | 1 << number))
     }
 

@@ -90,7 +90,11 @@ fn write_object(text: &mut String, members: &[(String, Json)], depth: usize) {
 
 /// Appends a string. Characters beyond Latin-1 are escaped, because a request must not have them.
 fn write_string(text: &mut String, string: &str) {
-    for unit in serde_json::Value::from(string).to_string().encode_utf16() {
+    let quoted = serde_json::to_string(string).expect("every string can be serialized");
+    if quoted.is_ascii() {
+        return text.push_str(&quoted);
+    }
+    for unit in quoted.encode_utf16() {
         match u8::try_from(unit) {
             Ok(latin) => text.push(latin.into()),
             Err(_) => {

@@ -67,6 +67,14 @@ pub fn apply_observed(
     command: &Command,
     observer: Observer<'_>,
 ) -> Outcome {
+    // Each message has to see what the one before it has changed.
+    if let Op::ApplyMessagesOf(group, arrivals) = &command.op {
+        for arrival in arrivals {
+            let op = Op::ApplyMessageOf(*group, arrival.clone());
+            apply_observed(state, &Command { at: command.at, op }, observer)?;
+        }
+        return Ok(CommandResult::Nothing);
+    }
     let now = match command.op {
         Op::SetClock { .. } => command.at,
         _ => state.clock().max(command.at), // a new leader's clock may be behind
@@ -221,11 +229,15 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::AddDomainKey(wrapped) => domain_keys::add(draft, wrapped),
         Op::Tick => Ok(schedule::tick(draft)),
         Op::ApplyVerdicts(verdicts) => Ok(last_copies::apply_verdicts(draft, verdicts)),
-        Op::ReserveReplica(reserve) => primary::reserve_replica(draft, reserve),
+        Op::ReserveReplica(reserve) => primary::reserve_replica(draft, reserve, None),
+        Op::OfferReplica(reserve, ticket) => {
+            primary::reserve_replica(draft, reserve, Some(*ticket))
+        }
         Op::ApplyMessage { from, sequence, committed_at, message } => {
             Ok(delivery::apply_message(draft, from, *sequence, *committed_at, message))
         }
         Op::ApplyMessageOf(group, arrival) => Ok(delivery::apply_arrival(draft, *group, arrival)),
+        Op::ApplyMessagesOf(..) => unreachable!("`apply_observed` takes this command apart"),
         Op::AcknowledgeOutbox { to, through } => {
             Ok(delivery::acknowledge_outbox(draft, to, *through))
         }

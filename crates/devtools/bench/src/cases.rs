@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::load::Measured;
 use super::report::{NONE, Table, millis, percent};
-use super::samples::{Summary, as_micros};
+use super::samples::{Statistic, Summary, as_float, as_micros};
 use super::workload::Subject;
 
 /// All results of a benchmark.
@@ -48,7 +48,7 @@ pub(super) struct Case {
 
 impl Case {
     pub(super) fn new(request: &'static str, clients: u16, measured: &Measured) -> Self {
-        let count = count(measured.samples.len());
+        let count = as_float(measured.samples.len());
         let per_request =
             |cpu: Option<Duration>| cpu.filter(|_| count > 0.0).map(|cpu| as_micros(cpu) / count);
         let seconds = measured.window.as_secs_f64();
@@ -81,8 +81,9 @@ impl Case {
     }
 
     fn cells(&self) -> Vec<String> {
-        let latency = |part: fn(&Summary) -> Duration| {
-            self.latency.as_ref().map_or_else(|| NONE.to_owned(), |summary| millis(part(summary)))
+        let latency = |statistic| {
+            let time = self.latency.and_then(|summary| summary.get(statistic));
+            time.map_or_else(|| NONE.to_owned(), millis)
         };
         let cpu = |micros: Option<f64>| {
             micros.map_or_else(|| NONE.to_owned(), |micros| format!("{micros:.1}"))
@@ -93,21 +94,15 @@ impl Case {
             format!("{:.0}", self.rate_per_second),
             self.of_floor.map_or_else(|| NONE.to_owned(), percent),
             self.of_bare.map_or_else(|| NONE.to_owned(), percent),
-            latency(|summary| summary.p50),
-            latency(|summary| summary.p90),
-            latency(|summary| summary.p99),
-            latency(|summary| summary.max),
+            latency(Statistic::Median),
+            latency(Statistic::P90),
+            latency(Statistic::P99),
+            latency(Statistic::Max),
             cpu(self.client_cpu_us),
             cpu(self.server_cpu_us),
             self.errors.values().sum::<u64>().to_string(),
         ]
     }
-}
-
-/// Exact below 2^53 requests.
-#[allow(clippy::cast_precision_loss)]
-fn count(requests: usize) -> f64 {
-    requests as f64
 }
 
 /// Ratio between the write rates of many clients and of one; above 1 because concurrent writes

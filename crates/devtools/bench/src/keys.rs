@@ -18,7 +18,7 @@ const DELETION_WINDOW_DAYS: u32 = 7;
 /// Clients that schedule deletions at the same time.
 const CLEANERS: usize = 32;
 /// Time limit for scheduling all deletions.
-const CLEAN_UP_MAX: Duration = Duration::from_secs(30);
+pub(super) const CLEAN_UP_MAX: Duration = Duration::from_secs(30);
 
 /// Creates a symmetric key.
 pub(super) async fn create(client: &mut KmsClient, multi_region: bool) -> Result<KeyMetadata> {
@@ -47,14 +47,14 @@ pub(super) async fn schedule_deletion(
     cleaners.join_all().await.into_iter().sum()
 }
 
+pub(super) const fn deletion(key_id: String) -> ScheduleKeyDeletionRequest {
+    ScheduleKeyDeletionRequest { key_id, pending_window_in_days: Some(DELETION_WINDOW_DAYS) }
+}
+
 async fn delete_until(mut client: KmsClient, key_ids: Vec<String>, deadline: Instant) -> usize {
     let mut scheduled = 0;
     for key_id in key_ids {
-        let request = ScheduleKeyDeletionRequest {
-            key_id,
-            pending_window_in_days: Some(DELETION_WINDOW_DAYS),
-        };
-        match tokio::time::timeout_at(deadline, client.call(request)).await {
+        match tokio::time::timeout_at(deadline, client.call(deletion(key_id))).await {
             Ok(Ok(_response)) => scheduled += 1,
             Ok(Err(_refused)) => {}
             Err(_elapsed) => break,

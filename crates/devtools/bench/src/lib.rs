@@ -4,9 +4,8 @@
 //! measures how long a change takes to reach other Regions. Both use a running cluster, such as
 //! `meridian dev`; only benchmarks with [`simulated`] links start their own.
 //!
-//! Always true: requests, keys and time are limited, so every run ends; latencies are those of
-//! single requests, and percentiles are exact; and the keys of a run are scheduled for deletion at
-//! its end.
+//! Always true: requests, keys and time are limited, so every run ends; and the keys of a run are
+//! scheduled for deletion at its end.
 
 mod arguments;
 mod bare;
@@ -14,11 +13,8 @@ mod cases;
 mod client;
 mod cpu;
 mod keys;
-mod lags;
-mod link_delays;
 mod load;
 mod machine;
-mod page;
 mod replication;
 mod report;
 mod samples;
@@ -26,13 +22,12 @@ mod simulated;
 #[cfg(test)]
 mod test_server;
 mod throughput;
-mod watch;
 mod workload;
 
 pub use arguments::Credentials;
 use clap::Subcommand;
 use futures::future::LocalBoxFuture;
-pub use replication::ReplicationArguments;
+pub use replication::arguments::ReplicationArguments;
 pub use report::{Report, Show};
 pub use simulated::{SimulatedCase, SimulationArguments};
 pub use throughput::ThroughputArguments;

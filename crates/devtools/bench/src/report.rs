@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use maud::{Markup, html};
+use meridian_faults::api::build;
 use meridian_model::Clock;
 use meridian_reports::render::{Cell, Page, Tone, card, table};
 use meridian_system::SystemClock;
@@ -32,6 +33,7 @@ pub struct Report {
 pub(super) struct Document<'a, P, R> {
     benchmark: &'static str,
     version: &'static str,
+    build: String,
     date: String,
     machine: Machine,
     parameters: &'a P,
@@ -44,6 +46,7 @@ impl<'a, P: Serialize, R: Serialize> Document<'a, P, R> {
         Self {
             benchmark,
             version: env!("CARGO_PKG_VERSION"),
+            build: build(),
             date,
             machine: Machine::this(),
             parameters,
@@ -56,7 +59,7 @@ impl<'a, P: Serialize, R: Serialize> Document<'a, P, R> {
         let Machine { cpu, cores, kernel } = &self.machine;
         format!(
             "meridian bench {}, version {}, {}\n{cpu}, {cores} cores, Linux {kernel}",
-            self.benchmark, self.version, self.date
+            self.benchmark, self.build, self.date
         )
     }
 
@@ -162,6 +165,11 @@ pub(super) const NONE: &str = "-";
 /// Formats milliseconds with three decimals.
 pub(super) fn millis(duration: Duration) -> String {
     format!("{:.3}", duration.as_secs_f64() * 1e3)
+}
+
+/// Formats milliseconds with one decimal, which is all that polling can tell.
+pub(super) fn rounded_millis(duration: Duration) -> String {
+    format!("{:.1}", duration.as_secs_f64() * 1e3)
 }
 
 /// Formats a share as a percentage.

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use http::header::HOST;
@@ -30,9 +30,6 @@ pub(super) struct TestServer {
 #[derive(Default)]
 struct State {
     connections: AtomicUsize,
-    /// Number of responses of DescribeKey that still show no replicas.
-    without_replicas: AtomicUsize,
-    knows_rotation: AtomicBool,
 }
 
 impl TestServer {
@@ -68,16 +65,6 @@ impl TestServer {
     pub(super) fn connections(&self) -> usize {
         self.state.connections.load(Ordering::SeqCst)
     }
-
-    /// Makes the next `responses` responses of DescribeKey show no replicas.
-    pub(super) fn show_replicas_after(&self, responses: usize) {
-        self.state.without_replicas.store(responses, Ordering::SeqCst);
-    }
-
-    /// Enables the operations for key rotation.
-    pub(super) fn know_rotation(&self) {
-        self.state.knows_rotation.store(true, Ordering::SeqCst);
-    }
 }
 
 impl Drop for TestServer {
@@ -91,17 +78,13 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
     while let Ok((stream, _)) = listener.accept().await {
         state.connections.fetch_add(1, Ordering::SeqCst);
         let connection = hyper::server::conn::http1::Builder::new();
-        let state = Arc::clone(&state);
-        let service = service_fn(move |request| answer(Arc::clone(&state), request));
+        let service = service_fn(answer);
         tasks.spawn(connection.serve_connection(TokioIo::new(stream), service));
     }
 }
 
 /// Returns the response; an error closes the connection.
-async fn answer(
-    state: Arc<State>,
-    request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>, &'static str> {
+async fn answer(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, &'static str> {
     let (parts, body) = request.into_parts();
     let Ok(body) = body.collect().await else { return Err("the request is incomplete") };
     let (status, body) = match parts.uri.path() {
@@ -112,7 +95,7 @@ async fn answer(
         ),
         "/nameless" => (StatusCode::BAD_GATEWAY, Value::Null),
         "/hang-up" => return Err("requested by the test"),
-        _ => operation(&state, &parts, &body.to_bytes()),
+        _ => operation(&parts, &body.to_bytes()),
     };
     let mut response = Response::new(Full::new(body.to_string().into()));
     *response.status_mut() = status;
@@ -122,7 +105,7 @@ async fn answer(
     Ok(response)
 }
 
-fn operation(state: &State, parts: &http::request::Parts, body: &[u8]) -> (StatusCode, Value) {
+fn operation(parts: &http::request::Parts, body: &[u8]) -> (StatusCode, Value) {
     let header =
         |name| parts.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     if !header("authorization").contains("Credential=test/") {
@@ -139,31 +122,9 @@ fn operation(state: &State, parts: &http::request::Parts, body: &[u8]) -> (Statu
             json!({"__type": "NotFoundException", "message": "no such key"}),
         );
     }
-    let rotation = state.knows_rotation.load(Ordering::SeqCst);
+
     let response = match header("x-amz-target").trim_start_matches("TrentService.") {
-        "CreateKey" => json!({"KeyMetadata": metadata(key_id, &[])}),
-        "DescribeKey" => {
-            let take = |left: usize| left.checked_sub(1);
-            let hidden = state
-                .without_replicas
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, take)
-                .is_ok();
-            let replicas: &[&str] = if hidden { &[] } else { &["us-west-2", "eu-west-1"] };
-            json!({"KeyMetadata": metadata(key_id, replicas)})
-        }
-        "ReplicateKey" if request["ReplicaRegion"] == "ap-northeast-1" => {
-            return (
-                StatusCode::BAD_REQUEST,
-                json!({"__type": "ValidationException", "message": "not here"}),
-            );
-        }
-        "ReplicateKey" => {
-            json!({
-                "ReplicaKeyMetadata": metadata(key_id, &[]),
-                "ReplicaPolicy": "{}",
-                "ReplicaTags": [],
-            })
-        }
+        "CreateKey" | "DescribeKey" => json!({"KeyMetadata": metadata(key_id)}),
         "Encrypt" => {
             json!({
                 "KeyId": key_id,
@@ -174,9 +135,6 @@ fn operation(state: &State, parts: &http::request::Parts, body: &[u8]) -> (Statu
         "ScheduleKeyDeletion" => {
             json!({"KeyId": key_id, "KeyState": "PendingDeletion", "PendingWindowInDays": 7})
         }
-        "UpdateKeyDescription" => json!({}),
-        "EnableKeyRotation" if rotation => json!({}),
-        "GetKeyRotationStatus" if rotation => json!({"KeyId": key_id, "KeyRotationEnabled": true}),
         _ => {
             let error =
                 json!({"__type": "UnsupportedOperationException", "message": "no such operation"});
@@ -186,24 +144,13 @@ fn operation(state: &State, parts: &http::request::Parts, body: &[u8]) -> (Statu
     (StatusCode::OK, response)
 }
 
-fn metadata(key_id: &str, replicas: &[&str]) -> Value {
-    let member = |region: &str| {
-        json!({
-            "Arn": format!("arn:aws:kms:{region}:000000000000:key/{key_id}"),
-            "Region": region,
-        })
-    };
-    let primary = member("us-east-1");
+pub(super) fn metadata(key_id: &str) -> Value {
     json!({
-        "AWSAccountId": "000000000000", "KeyId": key_id, "Arn": primary["Arn"],
+        "AWSAccountId": "000000000000", "KeyId": key_id,
+        "Arn": format!("arn:aws:kms:us-east-1:000000000000:key/{key_id}"),
         "CreationDate": 1_440_938_160, "Enabled": true, "Description": "",
         "KeyUsage": "ENCRYPT_DECRYPT", "KeyState": "Enabled", "Origin": "AWS_KMS",
         "KeyManager": "CUSTOMER", "KeySpec": "SYMMETRIC_DEFAULT",
-        "EncryptionAlgorithms": ["SYMMETRIC_DEFAULT"],
-        "MultiRegion": true, "MultiRegionConfiguration": {
-            "MultiRegionKeyType": "PRIMARY",
-            "PrimaryKey": primary,
-            "ReplicaKeys": replicas.iter().map(|region| member(region)).collect::<Vec<_>>(),
-        },
+        "EncryptionAlgorithms": ["SYMMETRIC_DEFAULT"], "MultiRegion": false,
     })
 }

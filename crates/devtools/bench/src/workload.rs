@@ -254,7 +254,7 @@ impl Material {
     }
 }
 
-fn encrypt(key_id: &str, plaintext: &[u8]) -> EncryptRequest {
+pub(super) fn encrypt(key_id: &str, plaintext: &[u8]) -> EncryptRequest {
     EncryptRequest {
         key_id: key_id.to_owned(),
         plaintext: plaintext.into(),

@@ -41,6 +41,8 @@ impl LinkCounts {
 #[derive(Debug)]
 pub struct SimulatedLinks {
     conditions: LinkConditions,
+    /// The directions that have other conditions.
+    exceptions: BTreeMap<(Region, Region), LinkConditions>,
     seed: u64,
     state: Mutex<State>,
 }
@@ -56,7 +58,19 @@ impl SimulatedLinks {
     /// Returns links with equal conditions; `seed` determines jitter and losses.
     #[must_use]
     pub fn new(conditions: LinkConditions, seed: u64) -> Self {
-        Self { conditions, seed, state: Mutex::default() }
+        Self { conditions, exceptions: BTreeMap::new(), seed, state: Mutex::default() }
+    }
+
+    /// Gives one pair of Regions other conditions, in both directions.
+    pub fn set_pair(&mut self, [first, second]: [Region; 2], conditions: LinkConditions) {
+        self.exceptions.insert((first.clone(), second.clone()), conditions);
+        self.exceptions.insert((second, first), conditions);
+    }
+
+    /// Returns the conditions for messages from one Region to another.
+    #[must_use]
+    pub fn conditions(&self, from: &Region, to: &Region) -> LinkConditions {
+        self.exceptions.get(&(from.clone(), to.clone())).copied().unwrap_or(self.conditions)
     }
 
     /// Disconnects a Region from all others, in both directions.
@@ -89,7 +103,7 @@ impl SimulatedLinks {
             .draws
             .entry(direction)
             .or_insert_with_key(|(from, to)| draws_of(self.seed, from, to));
-        let hold = self.conditions.draw(draws);
+        let hold = self.conditions(from, to).draw(draws);
         state.counts.broken += u64::from(hold.is_err());
         hold
     }

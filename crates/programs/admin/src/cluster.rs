@@ -14,6 +14,9 @@ use tokio::time::Instant;
 use crate::client::{AdminClient, ClientError};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Long enough for nodes that have just been started on a busy machine.
+const ELECTION_WAIT: Duration = Duration::from_secs(15);
+const NO_LEADER: &str = "it has no leader";
 
 /// The Regions, with their status at one moment.
 #[derive(Debug)]
@@ -54,6 +57,25 @@ impl ClusterSurvey {
             }
         }
         Ok(Self { client, entry, statuses, unavailable })
+    }
+
+    /// Like [`Self::survey`], but gives Regions that are electing a leader some time to do so.
+    ///
+    /// # Errors
+    /// If the first Region does not respond.
+    pub async fn survey_after_elections(
+        client: &AdminClient,
+        region: Option<&Region>,
+    ) -> Result<Self, ClientError> {
+        let started = Instant::now();
+        loop {
+            let cluster = Self::survey(client, region).await?;
+            let is_electing = cluster.unavailable.values().any(|reason| reason == NO_LEADER);
+            if !is_electing || started.elapsed() >= ELECTION_WAIT {
+                return Ok(cluster);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns the facts on which an admission decides.
@@ -130,7 +152,7 @@ impl ClusterSurvey {
 
 pub(crate) fn serving(status: RegionStatus) -> Result<RegionStatus, String> {
     if status.leader.is_none() {
-        Err("it has no leader".to_owned())
+        Err(NO_LEADER.to_owned())
     } else if status.recovery.is_superseded {
         Err("its nodes don't have its current data".to_owned())
     } else {

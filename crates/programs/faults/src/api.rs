@@ -46,6 +46,15 @@ pub struct FaultList {
     pub ended: Vec<ListedFault>,
     /// The one-way delay between Regions that the cluster simulates without any fault.
     pub link_delay_ms: u64,
+    /// The gateway's [`build`]. Version 0.4.0 doesn't name it.
+    pub build: Option<String>,
+}
+
+/// Names this program's version and how it was compiled, which decides how fast it is.
+#[must_use]
+pub fn build() -> String {
+    let kind = if cfg!(debug_assertions) { "debug" } else { "optimized" };
+    format!("{}, {kind} build", env!("CARGO_PKG_VERSION"))
 }
 
 /// A command of an operator that tests need.

@@ -81,8 +81,8 @@ pub async fn sleep_exactly(time: Duration) {
         tokio::time::sleep(most).await;
     }
     let rest = end.saturating_duration_since(tokio::time::Instant::now());
-    let slept = tokio::task::spawn_blocking(move || std::thread::sleep(rest)).await;
-    slept.expect("sleeping does not panic");
+    // Fails only if the runtime is stopping.
+    let _ = tokio::task::spawn_blocking(move || std::thread::sleep(rest)).await;
 }
 
 /// Maximum delay of the runtime's timers.

@@ -98,7 +98,12 @@ impl<N: Node> Control<N> {
     fn list(&self) -> FaultList {
         let all = self.faults.list(Duration::MAX).into_iter();
         let (faults, ended) = all.partition(|listed| listed.remaining_ms > 0);
-        FaultList { faults, ended, link_delay_ms: millis(self.link_delay) }
+        FaultList {
+            faults,
+            ended,
+            link_delay_ms: millis(self.link_delay),
+            build: Some(meridian_faults::api::build()),
+        }
     }
 
     async fn add(&self, mut fault: Fault) -> Result<ListedFault, Refusal> {

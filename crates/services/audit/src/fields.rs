@@ -11,13 +11,13 @@ use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 use meridian_model::{Operation, Route, Timestamp};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use time::{Date, Month};
 
 use crate::record::RESOURCE_KEY;
 
-/// The searchable members of one record.
-#[derive(Debug, Default, PartialEq, Deserialize)]
+/// The searchable members of one record. Their order is part of the format of index files.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Fields<'a> {
     user_identity: Identity<'a>,
@@ -36,29 +36,31 @@ pub(crate) struct Fields<'a> {
     pub(crate) account: Cow<'a, str>,
 }
 
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Identity<'a> {
     #[serde(rename = "type")]
     kind: Cow<'a, str>,
+    principal_id: Option<Cow<'a, str>>,
     arn: Option<Cow<'a, str>>,
     access_key_id: Option<Cow<'a, str>>,
     user_name: Option<Cow<'a, str>>,
     session_context: Session<'a>,
+    invoked_by: Option<Cow<'a, str>>,
 }
 
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Session<'a> {
     session_issuer: Issuer<'a>,
 }
 
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Issuer<'a> {
     arn: Option<Cow<'a, str>>,
 }
 
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 struct Resource<'a> {
     #[serde(rename = "type")]
@@ -103,6 +105,17 @@ impl<'a> Fields<'a> {
 
     pub(crate) fn caller_arn(&self) -> Option<&str> {
         self.user_identity.arn.as_deref()
+    }
+
+    /// The best name of the caller. Services and unknown callers have no ARN.
+    pub(crate) fn principal(&self) -> Option<&str> {
+        let Identity { arn, invoked_by, principal_id, .. } = &self.user_identity;
+        arn.as_deref().or(invoked_by.as_deref()).or(principal_id.as_deref())
+    }
+
+    /// Removes the members that tell one call from another of the same kind.
+    pub(crate) fn into_kind(self) -> Self {
+        Self { event_time: Cow::default(), request_id: None, event_id: Cow::default(), ..self }
     }
 
     /// The ARN of the role of the caller's session.
@@ -181,7 +194,7 @@ impl<'a> Scanner<'a> {
 
     fn identity(&mut self) -> Identity<'a> {
         let kind = self.required(r#","userIdentity":{"type":""#);
-        self.ignore(r#","principalId":""#);
+        let principal_id = self.optional(r#","principalId":""#);
         let arn = self.optional(r#","arn":""#);
         self.ignore(r#","accountId":""#);
         let access_key_id = self.optional(r#","accessKeyId":""#);
@@ -189,8 +202,8 @@ impl<'a> Scanner<'a> {
         self.ignore(r#","identityProvider":""#);
         let has_session = self.accept(r#","sessionContext":{"#);
         let session_context = if has_session { self.session() } else { Session::default() };
-        self.ignore(r#","invokedBy":""#);
-        Identity { kind, arn, access_key_id, user_name, session_context }
+        let invoked_by = self.optional(r#","invokedBy":""#);
+        Identity { kind, principal_id, arn, access_key_id, user_name, session_context, invoked_by }
     }
 
     fn session(&mut self) -> Session<'a> {
@@ -331,14 +344,14 @@ mod tests {
         };
         UserIdentity {
             kind: Some(IdentityType::IamUser),
-            principal_id: maybe(random, ODD),
+            principal_id: maybe(random, "AIDA:ü"),
             arn: maybe(random, "user/ü"),
             account: maybe(random, account),
             access_key_id: maybe(random, "AKIA"),
             user_name: maybe(random, "ü"),
             identity_provider: maybe(random, ODD),
             session: maybe(random, session),
-            invoked_by: maybe(random, ODD),
+            invoked_by: maybe(random, "s3.amazonaws.com"),
             is_from_console: maybe(random, ()).is_some(),
         }
     }

@@ -1,4 +1,5 @@
-//! The index of a trail: for each block its place, its times and a Bloom filter of its values.
+//! The index of a trail: for each block its place, its times, a Bloom filter of its values, and
+//! tallies of its calls.
 //!
 //! The index of a closed file is stored beside it. That of the current file is only in memory,
 //! because a power loss can take back lines that were already indexed.
@@ -9,6 +10,7 @@ mod catalog;
 mod digest;
 mod format;
 mod indexer;
+mod tallies;
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -19,6 +21,8 @@ use std::sync::Arc;
 pub(crate) use self::catalog::Catalog;
 pub(crate) use self::digest::{Attribute, Digest, Times, hash};
 pub(crate) use self::indexer::{Indexer, Proceed};
+use self::tallies::Tallies;
+pub use self::tallies::Tally;
 use crate::blocks::Block;
 use crate::files::{Companion, Extent};
 use crate::source::Source;

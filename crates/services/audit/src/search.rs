@@ -7,6 +7,7 @@
 //! The trail creates this mark when it continues after a damaged or lost file, and an operator can
 //! create it for any other damage.
 
+mod counts;
 mod filter;
 mod following;
 mod gaps;
@@ -22,6 +23,7 @@ use std::path::PathBuf;
 use meridian_model::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub use self::counts::{Call, Counts};
 pub use self::filter::{Filter, Term};
 pub use self::gaps::GapPeriod;
 pub use self::merge::{Merged, merge};
@@ -30,6 +32,7 @@ pub use self::reader::TrailReader;
 pub use self::shipping::ClosedFile;
 pub use self::summary::Summary;
 use crate::blocks::Record;
+pub use crate::index::Tally;
 
 /// One record of a trail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,11 +3,12 @@
 //! Always true: key material is returned only with a permission for exactly this key, and cached
 //! material is dropped when the key can no longer be used.
 
+mod cache;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 
-use lru::LruCache;
 use meridian_crypto::{
     DomainKey, DomainKeyId, GrantTokenKey, ImportParameters, ImportToken, KeyMaterial,
     MaterialBinding, MaterialCipher, PreparedKey, RootKey, SealedMaterial, SealedSecret,
@@ -19,7 +20,9 @@ use meridian_policy::action::UsesMaterial;
 use meridian_state::records::command::NewMaterial;
 use meridian_state::rules::key_states::Requirement;
 use meridian_state::{KeyRecord, RegionState};
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::RwLock;
+
+use self::cache::Cache;
 
 /// Maximum number of cached symmetric keys. Each takes a few hundred bytes of locked memory.
 const CACHED_MATERIALS: NonZeroUsize = NonZeroUsize::new(20_000).expect("not zero");
@@ -278,13 +281,14 @@ impl KeyRing {
     }
 
     /// Drops cached key material that is not in `state` any more, or whose key cannot be used.
-    pub(crate) fn forget_unusable(&self, state: &RegionState) {
-        let is_unusable = |(key_id, material_id): (KeyId, KeyMaterialId)| {
-            state.key(key_id).is_none_or(|key| !Requirement::Usable.allows(state.key_state(key)))
-                || state.material(key_id, material_id).is_none()
-        };
-        self.ciphers.forget(is_unusable);
-        self.keys.forget(is_unusable);
+    /// `previous` is the state of the previous call.
+    pub(crate) fn forget_unusable(&self, previous: &RegionState, state: &RegionState) {
+        let mut changed = Vec::new();
+        for key_id in state.keys_affected_since(previous) {
+            changed.extend(previous.materials_of(key_id).map(|row| (key_id, row.material_id)));
+        }
+        self.ciphers.forget_unusable(&changed, state);
+        self.keys.forget_unusable(&changed, state);
     }
 
     fn domain_key(
@@ -305,45 +309,6 @@ impl KeyRing {
         let mut domain_keys = self.domain_keys.write();
         domain_keys.insert(id, Arc::clone(&domain_key));
         Ok(domain_key)
-    }
-}
-
-/// Bounded cache of prepared key material, by key and version. A full cache drops the least
-/// recently used entry. Dropped material wipes itself.
-#[derive(Debug)]
-struct Cache<T>(Mutex<LruCache<(KeyId, KeyMaterialId), Arc<T>>>);
-
-impl<T> Cache<T> {
-    fn new(capacity: NonZeroUsize) -> Self {
-        Self(Mutex::new(LruCache::new(capacity)))
-    }
-
-    fn get(&self, slot: (KeyId, KeyMaterialId)) -> Option<Arc<T>> {
-        self.lock().get(&slot).cloned()
-    }
-
-    fn contains(&self, slot: (KeyId, KeyMaterialId)) -> bool {
-        self.lock().contains(&slot)
-    }
-
-    fn put(&self, slot: (KeyId, KeyMaterialId), prepared: T) -> Arc<T> {
-        let prepared = Arc::new(prepared);
-        let evicted = self.lock().push(slot, Arc::clone(&prepared));
-        drop(evicted); // wiped outside of the lock
-        prepared
-    }
-
-    fn forget(&self, is_unusable: impl Fn((KeyId, KeyMaterialId)) -> bool) {
-        // Every cryptographic operation needs the lock, so it isn't held during the tests.
-        let slots: Vec<_> = self.lock().iter().map(|(slot, _)| *slot).collect();
-        for slot in slots.into_iter().filter(|slot| is_unusable(*slot)) {
-            self.lock().pop(&slot);
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, LruCache<(KeyId, KeyMaterialId), Arc<T>>> {
-        // A panic while the lock was held can at worst have left a wrong order of use.
-        self.0.lock()
     }
 }
 
@@ -523,12 +488,13 @@ mod tests {
         let mut fixture = Fixture::new();
         let kept = (fixture.prepare(0).expect("opens"), fixture.prepare(1).expect("opens"));
         let cipher = fixture.cipher(2).expect("opens");
-        fixture.ring.forget_unusable(&fixture.state);
+        let before = fixture.state.clone();
+        fixture.ring.forget_unusable(&before, &before);
         assert!(Arc::ptr_eq(&kept.1, &fixture.prepare(1).expect("cached")), "it is enabled");
         for index in [1, 2] {
             fixture.run(Op::DisableKey(fixture.keys[index]));
         }
-        fixture.ring.forget_unusable(&fixture.state);
+        fixture.ring.forget_unusable(&before, &fixture.state);
         assert_eq!(fixture.key(1).0.state, KeyState::Disabled);
         assert!(!fixture.ring.is_prepared(fixture.key(1).0));
         assert_eq!(
@@ -540,20 +506,14 @@ mod tests {
     }
 
     #[test]
-    fn a_full_cache_drops_the_least_recently_used() {
-        let cache = Cache::new(NonZeroUsize::new(2).expect("not zero"));
-        let slot =
-            |number| (KeyId::multi_region([number; 16]), KeyMaterialId::from_bytes([number; 32]));
-        let first = cache.put(slot(1), 1);
-        cache.put(slot(2), 2);
-        assert_eq!(
-            cache.get(slot(1)).as_deref(),
-            Some(&1),
-            "this makes the other one the least recently used"
-        );
-        cache.put(slot(3), 3);
-        assert_eq!([1, 2, 3].map(|number| cache.contains(slot(number))), [true, false, true]);
-        cache.forget(|(key_id, _)| key_id == slot(1).0);
-        assert_eq!(Arc::strong_count(&first), 1);
+    fn material_that_a_slow_request_caches_late_is_dropped_too() {
+        let mut fixture = Fixture::new();
+        let enabled = fixture.state.clone();
+        fixture.run(Op::DisableKey(fixture.keys[2]));
+        fixture.ring.forget_unusable(&enabled, &fixture.state);
+        let disabled = std::mem::replace(&mut fixture.state, enabled);
+        let cipher = fixture.cipher(2).expect("opens");
+        fixture.ring.forget_unusable(&disabled, &disabled);
+        assert_eq!(Arc::strong_count(&cipher), 1);
     }
 }

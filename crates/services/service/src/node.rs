@@ -28,11 +28,13 @@ use crate::issuer_keys::IssuerKeys;
 use crate::key_ring::KeyRing;
 use crate::key_workers::KeyWorkers;
 use crate::node::start::{Stage, Start};
+use crate::node::steps::Steps;
 use crate::refusal_rates::RefusalRates;
 
 mod backup_streams;
 mod config;
 pub(crate) mod start;
+mod steps;
 
 pub use backup_streams::BackupStreams;
 
@@ -75,6 +77,7 @@ struct Inner {
     backup_streams: OnceLock<Weak<dyn BackupStreams>>,
     refusal_rates: RefusalRates,
     workload: Workload,
+    steps: Steps,
     backlog: Mutex<Backlog>,
     start: Start,
     /// Runtime of the node.
@@ -164,6 +167,7 @@ impl NodeContext {
             backup_streams: OnceLock::new(),
             refusal_rates: RefusalRates::new(),
             workload: Workload::default(),
+            steps: Steps::default(),
             backlog: Mutex::default(),
             start: Start::new(),
             runtime: Handle::current(),
@@ -180,7 +184,12 @@ impl NodeContext {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.0.runtime.spawn(in_current_admission(work))
+        self.0.runtime.spawn(self.in_steps(in_current_admission(work)))
+    }
+
+    /// Lets Raft go ahead of `work`, which must be all that its task does.
+    pub(crate) fn in_steps<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        self.0.steps.clone().run(work)
     }
 
     pub(crate) fn backlog(&self) -> MutexGuard<'_, Backlog> {

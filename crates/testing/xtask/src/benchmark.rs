@@ -39,6 +39,8 @@ enum Benchmark {
     Console,
     /// Encrypt and alarms beside an account that does its worst, and the cost of monitoring.
     Neighbours,
+    /// Every operation, console page and operator command as a multiple of its yardstick, worst first.
+    Wide,
 }
 
 impl Benchmark {
@@ -51,12 +53,13 @@ impl Benchmark {
             Self::Monitoring => "tests/benchmarks/benchmark_monitoring.py",
             Self::Console => "tests/benchmarks/benchmark_console.py",
             Self::Neighbours => "tests/benchmarks/benchmark_neighbours.py",
+            Self::Wide => "tests/benchmarks/benchmark_wide.py",
         }
     }
 
     const fn tools(self) -> &'static [Tool] {
         match self {
-            Self::Vault => &[tools::WRK, tools::VAULT],
+            Self::Vault | Self::Wide => &[tools::WRK, tools::VAULT],
             Self::Requests | Self::Monitoring | Self::Console | Self::Neighbours => &[tools::WRK],
             Self::Elections => &[tools::WRK, tools::STRACE],
             Self::Gateway => &[tools::WRK, tools::HAPROXY],

@@ -24,7 +24,7 @@ use crate::group::Leadership;
 use crate::group::core::Core;
 use crate::group::elections::newest_vote;
 use crate::group::shared_requests::SharedRequests;
-use crate::proto::{Confirmation, Done};
+use crate::proto::Confirmation;
 use crate::transport::peers::CallError;
 use crate::transport::wire;
 
@@ -159,8 +159,7 @@ pub(crate) async fn confirmation(core: &Core) -> Result<(Vote, Confirmation), Un
 async fn ask_one_follower(core: &Core) -> Option<u64> {
     let others = Some(core.other_voters()).filter(|others| others.len() <= 2)?;
     let peer = core.peer(core.responses.newest_of(&others)?).ok()?;
-    let mut client = peer.control();
-    let reply = core.peers.call(&peer.name, core.timing.heartbeat, client.confirm(Done {})).await;
+    let reply = core.peers.call(&peer.name, core.timing.heartbeat, peer.confirm()).await;
     index_confirmed_by(core, peer.name.node, wire::vote_in(reply.ok()?.vote).ok()).await
 }
 
@@ -196,8 +195,7 @@ async fn request_read_index(core: &Core) -> Index {
         return Err(Unavailable::NoLeader);
     }
     let peer = core.peer(leader).map_err(|_| Unavailable::NoLeader)?;
-    let mut client = peer.control();
-    let call = client.read_index(confirmation);
+    let call = peer.read_index(confirmation);
     match core.peers.call(&peer.name, core.timing.read_index, call).await {
         Ok(reply) => {
             if !reply.is_no_lease {

@@ -10,12 +10,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_model::NodeId;
 use meridian_storage::raft_types::{LeaderId, LogId};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Streaming};
 
 use crate::group::Leadership;
@@ -31,6 +32,8 @@ const WAITING_MAX: usize = 1024;
 /// Maximum number of requests per message. Even if all have the maximum length of about 1 MiB, the
 /// message is shorter than [`crate::transport::peers::MESSAGE_MAX`].
 const REQUESTS_PER_MESSAGE_MAX: usize = 16;
+/// How often a leader that is still working gets more time for a response.
+const EXTENSIONS_MAX: u32 = 2;
 
 type Answer = Result<Bytes, ForwardError>;
 
@@ -173,7 +176,25 @@ async fn send_requests(
         }
         Ok(())
     };
-    timeout(limit, exchange).await.unwrap_or(Err(CallError::Timeout(limit)))
+    tokio::select! {
+        biased;
+        done = exchange => done,
+        waited = wait_until_overdue(core, peer) => Err(CallError::Timeout(waited)),
+    }
+}
+
+/// Waits until a response is overdue, and returns that time. A leader that still answers pings gets
+/// longer, because some requests are slow, such as one for a new RSA key.
+async fn wait_until_overdue(core: &Core, leader: &Peer) -> Duration {
+    let sent_at = Instant::now();
+    sleep(core.timing.forward).await;
+    for _ in 0..EXTENSIONS_MAX {
+        if !core.peers.responds(leader, core.timing.election_min).await {
+            break;
+        }
+        sleep(core.timing.forward).await;
+    }
+    sent_at.elapsed()
 }
 
 async fn next(replies: &mut Streaming<ForwardReply>) -> Result<ForwardReply, CallError> {

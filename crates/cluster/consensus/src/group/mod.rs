@@ -4,6 +4,7 @@
 pub(crate) mod acknowledgements;
 pub(crate) mod barrier;
 pub(crate) mod bootstrap;
+mod commit_notices;
 pub(crate) mod core;
 pub(crate) mod discovery;
 pub(crate) mod divergence;
@@ -255,6 +256,7 @@ impl Group {
             core: Arc::clone(&self.0.core),
             barrier: Arc::clone(&self.0.barrier),
             forward: Arc::clone(&self.0.forward),
+            stop: self.0.stop.clone(),
         };
         service.into_server()
     }

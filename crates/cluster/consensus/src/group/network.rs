@@ -4,6 +4,9 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::Stream;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use meridian_model::{Clock as _, NodeId};
 use meridian_storage::raft_types::{LeaderId, Member, Membership, TypeConfig, Vote};
 use meridian_storage::{SnapshotFile, StorageHandle};
@@ -12,7 +15,7 @@ use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
 use openraft::network::v2::RaftNetworkV2;
-use openraft::network::{RPCOption, RaftNetworkFactory};
+use openraft::network::{RPCOption, RaftNetworkFactory, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -22,7 +25,7 @@ use tonic::Code;
 
 use crate::group::core::Core;
 use crate::group::revocations::ask_for_progress;
-use crate::group::snapshots;
+use crate::group::{commit_notices, snapshots};
 use crate::proto;
 use crate::transport::peers::{CallError, Peer};
 use crate::transport::wire;
@@ -101,14 +104,13 @@ impl PeerClient {
         message.checksum = self.core.checksum_for(peer.name.node).map(wire::checksum_out);
         message.region_time_ms =
             message.standing.is_some().then(|| self.core.clock.now().as_millis());
-        let mut client = peer.control();
         let sent_at = self.core.clock.uptime();
         let applied_before = self.core.applied();
         let has_entries = !request.entries.is_empty();
         if has_entries {
             self.core.responses.set_syncing(peer.name.node, true);
         }
-        let reply = self.core.peers.call(&peer.name, deadline, client.append(message)).await;
+        let reply = self.core.peers.call(&peer.name, deadline, peer.append(message)).await;
         // After a timeout, the follower may still be waiting for its disk.
         if has_entries && !matches!(reply, Err(CallError::Timeout(_))) {
             self.core.responses.set_syncing(peer.name.node, false);
@@ -199,7 +201,7 @@ fn snapshot_messages(
     storage: StorageHandle,
     vote: proto::Vote,
     file: SnapshotFile,
-) -> impl futures::Stream<Item = proto::SnapshotPart> + Send {
+) -> impl Stream<Item = proto::SnapshotPart> + Send {
     let start = proto::SnapshotStart { vote: Some(vote), length: file.length() };
     let first = proto::SnapshotPart { part: Some(proto::snapshot_part::Part::Start(start)) };
     let chunks =
@@ -234,6 +236,20 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             if request.entries.is_empty() { option.hard_ttl() } else { self.core.timing.append };
         let reply = self.append(&request, deadline).await;
         reply.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, &error))
+    }
+
+    fn stream_append<S>(
+        &mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'_, Rpc<BoxStream<'_, Rpc<AppendResult<TypeConfig>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    {
+        let Ok(peer) = self.peer() else { return stream_append_sequential(self, requests, option) };
+        let awaited = peer.awaited_commit.subscribe();
+        let requests = commit_notices::merged(requests, awaited, self.core.timing.commit_notice());
+        stream_append_sequential(self, Box::pin(requests), option)
     }
 
     async fn vote(

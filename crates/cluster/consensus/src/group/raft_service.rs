@@ -9,8 +9,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::{BoxStream, FuturesUnordered};
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_model::{Clock as _, NodeName, Timestamp};
 use meridian_pki::tls::PeerIdentity;
 use meridian_state::RegionState;
@@ -20,8 +20,10 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendError, AppendResult, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use parking_lot::RwLock;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::metadata::MetadataMap;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
 use crate::group::barrier::{Barrier, Unavailable, confirmation};
 use crate::group::core::{Core, Engine};
@@ -33,16 +35,19 @@ use crate::proto;
 use crate::proto::raft_server::{Raft, RaftServer};
 use crate::proto::snapshot_part::Part;
 use crate::transport::group_name::GroupName;
+use crate::transport::streams::{Replies, Reply, answer_each};
 use crate::transport::{old_nodes, peers, wire};
 
 /// Maximum length of a received snapshot, in bytes.
 const SNAPSHOT_MAX: u64 = 64 * 1024 * 1024 * 1024;
 
 /// The service of one node.
+#[derive(Clone)]
 pub struct RaftService {
     pub(crate) core: Arc<Core>,
     pub(crate) barrier: Arc<Barrier>,
     pub(crate) forward: Arc<RwLock<Option<Arc<dyn ForwardHandler>>>>,
+    pub(crate) stop: CancellationToken,
 }
 
 impl RaftService {
@@ -51,6 +56,25 @@ impl RaftService {
         RaftServer::new(self)
             .max_decoding_message_size(peers::MESSAGE_MAX)
             .max_encoding_message_size(peers::MESSAGE_MAX)
+    }
+
+    /// Answers each call on a stream. Only nodes of this Region and group may keep one open.
+    fn serve_stream<In, Out, Answering>(
+        &self,
+        stream: Request<Streaming<In>>,
+        answer: impl Fn(Self, Request<In>) -> Answering + Send + 'static,
+    ) -> Reply<Replies<Out>>
+    where
+        In: Send + 'static,
+        Out: Send + 'static,
+        Answering: Future<Output = Reply<Out>> + Send + 'static,
+    {
+        let from = self.identify(&stream)?;
+        if from.region != self.core.name.region {
+            return Err(self.core.refusal_of(&from));
+        }
+        let service = self.clone();
+        Ok(answer_each(stream, self.stop.clone(), move |request| answer(service.clone(), request)))
     }
 
     /// Returns the name of the sender if it is a member of the group, and not too old.
@@ -267,8 +291,6 @@ fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
 }
 
-type Reply<T> = Result<Response<T>, Status>;
-
 #[tonic::async_trait]
 impl Raft for RaftService {
     async fn append(&self, request: Request<proto::AppendRequest>) -> Reply<proto::AppendReply> {
@@ -283,12 +305,46 @@ impl Raft for RaftService {
         }))
     }
 
-    async fn await_applied(
+    type AppendEachStream = Replies<proto::AppendReply>;
+
+    async fn append_each(
         &self,
-        request: Request<proto::AwaitAppliedRequest>,
-    ) -> Reply<proto::Progress> {
-        self.authenticate_member(&request)?;
-        Ok(wire::response(self.core.progress_after(request.get_ref().index).await))
+        stream: Request<Streaming<proto::AppendRequest>>,
+    ) -> Reply<Self::AppendEachStream> {
+        self.serve_stream(stream, |service, request| async move { service.append(request).await })
+    }
+
+    type ReadIndexEachStream = Replies<proto::ReadIndexReply>;
+
+    async fn read_index_each(
+        &self,
+        stream: Request<Streaming<proto::Confirmation>>,
+    ) -> Reply<Self::ReadIndexEachStream> {
+        self.serve_stream(
+            stream,
+            |service, request| async move { service.read_index(request).await },
+        )
+    }
+
+    type ConfirmEachStream = Replies<proto::Confirmation>;
+
+    async fn confirm_each(
+        &self,
+        stream: Request<Streaming<proto::Done>>,
+    ) -> Reply<Self::ConfirmEachStream> {
+        self.serve_stream(stream, |service, request| async move { service.confirm(request).await })
+    }
+
+    type AwaitAppliedEachStream = Replies<proto::Progress>;
+
+    async fn await_applied_each(
+        &self,
+        stream: Request<Streaming<proto::AwaitAppliedRequest>>,
+    ) -> Reply<Self::AwaitAppliedEachStream> {
+        self.serve_stream(stream, |service, request| async move {
+            service.authenticate_member(&request)?;
+            Ok(wire::response(service.core.progress_after(request.get_ref().index).await))
+        })
     }
 
     async fn ask(&self, request: Request<proto::Question>) -> Reply<proto::Answer> {
@@ -396,7 +452,10 @@ impl Raft for RaftService {
             self.barrier.index_for(&self.core, from.node, vote).await
         };
         match index {
-            Ok(index) => Ok(wire::response(proto::ReadIndexReply { index, is_no_lease })),
+            Ok(index) => {
+                self.core.hasten_commit(from.node, index);
+                Ok(wire::response(proto::ReadIndexReply { index, is_no_lease }))
+            }
             Err(error @ (Unavailable::NoLeader | Unavailable::NoQuorum)) => {
                 Err(Status::failed_precondition(error.to_string()))
             }
@@ -410,7 +469,7 @@ impl Raft for RaftService {
         Ok(wire::response(confirmation(&self.core).await.map_err(stopped)?.1))
     }
 
-    type ForwardStream = BoxStream<'static, Result<proto::ForwardReply, Status>>;
+    type ForwardStream = Replies<proto::ForwardReply>;
 
     async fn forward(&self, request: Request<proto::ForwardRequest>) -> Reply<Self::ForwardStream> {
         let from = self.authenticate_member(&request)?;
@@ -436,13 +495,17 @@ impl Raft for RaftService {
             .map(|(body, number)| {
                 let handler = Arc::clone(&handler);
                 let from = from.clone();
-                async move {
+                let core = Arc::clone(&self.core);
+                // A task of its own keeps running while the follower reads no responses.
+                AbortOnDropHandle::new(tokio::spawn(async move {
                     let body = in_term(term, handler.handle(&from, body)).await;
-                    Ok(proto::ForwardReply { number, body })
-                }
+                    // The follower answers its client only once it has applied the change.
+                    core.hasten_commit(from.node, core.applied());
+                    proto::ForwardReply { number, body }
+                }))
             })
             .collect();
-        Ok(wire::response(replies.boxed()))
+        Ok(wire::response(replies.map_err(stopped).boxed()))
     }
 
     async fn describe(

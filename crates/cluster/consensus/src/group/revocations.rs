@@ -18,7 +18,7 @@ use crate::clock::leases::{Leases, Outstanding, Progress, View};
 use crate::group::Group;
 use crate::group::barrier::Unavailable;
 use crate::group::core::Core;
-use crate::proto::{self, AwaitAppliedRequest, Standing};
+use crate::proto::{self, Standing};
 use crate::transport::wire;
 
 /// The leases, and the callers that wait for them.
@@ -83,6 +83,7 @@ impl Group {
         let Outstanding { of_nodes, of_former_members } =
             core.leases_in(&view).require(index, &view.others, limit);
         for (node, _) in &of_nodes {
+            core.hasten_commit(*node, index);
             ask_for_progress(core, *node);
         }
         let all_ended = async {
@@ -219,7 +220,5 @@ async fn ask(core: Arc<Core>, node: NodeId, index: u64) {
 
 async fn request_progress(core: &Core, node: NodeId, index: u64) -> Option<proto::Progress> {
     let peer = core.peer(node).ok()?;
-    let mut client = peer.control();
-    let call = client.await_applied(AwaitAppliedRequest { index });
-    core.peers.call(&peer.name, core.timing.append, call).await.ok()
+    core.peers.call(&peer.name, core.timing.append, peer.await_applied(index)).await.ok()
 }

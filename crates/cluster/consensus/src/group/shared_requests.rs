@@ -41,6 +41,9 @@ impl<T: Clone + Send + 'static> SharedRequests<T> {
 
     /// Waits for the response of the next round. Returns `None` if the task has ended.
     pub(crate) async fn ask(&self) -> Option<T> {
+        // Other requests that have arrived on this thread get as far as this one first, so that
+        // they share its round.
+        tokio::task::yield_now().await;
         let (sender, answer) = oneshot::channel();
         self.sender.send(sender).await.ok()?;
         answer.await.ok()

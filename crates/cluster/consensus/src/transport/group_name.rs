@@ -14,7 +14,7 @@ use meridian_model::{NodeId, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::recovery::Incarnation;
-use meridian_storage::StorageHandle;
+use meridian_storage::{Generations, StorageHandle};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -138,6 +138,14 @@ impl GroupName {
     }
 }
 
+/// What the headers of a request say about its sender.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Introduction {
+    group: GroupName,
+    /// `None` if the sender is not a node.
+    generations: Option<Generations>,
+}
+
 /// How the data of another node relates to the data of this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OtherGroup {
@@ -237,6 +245,12 @@ impl OwnGroup {
         stored.or(self.joined.lock().clone())
     }
 
+    /// Returns what a request would say about this process now.
+    pub(crate) fn introduction(&self) -> Introduction {
+        let generations = self.storage.as_ref().map(StorageHandle::generations);
+        Introduction { group: self.name(), generations }
+    }
+
     /// Refuses all other groups from now on, although the data of `group` has not arrived yet.
     pub(crate) fn join(&self, group: GroupName) {
         *self.joined.lock() = group;
@@ -321,9 +335,10 @@ pub(crate) fn relation(
 
 impl Interceptor for OwnGroup {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        self.name().add_to_headers(request.metadata_mut());
-        if let Some(storage) = &self.storage {
-            wire::add_generations(request.metadata_mut(), &storage.generations());
+        let Introduction { group, generations } = self.introduction();
+        group.add_to_headers(request.metadata_mut());
+        if let Some(generations) = generations {
+            wire::add_generations(request.metadata_mut(), &generations);
         }
         Ok(request)
     }

@@ -34,6 +34,8 @@ const HANDSHAKE: Duration = Duration::from_secs(5);
 const HANDSHAKES_MAX: usize = 64;
 /// Maximum number of concurrent requests per connection.
 const STREAMS_MAX: u32 = 1024;
+/// The bytes that a peer may send on one stream before this node has read them.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// Time for which running requests may finish when the listener closes.
 const DRAIN: Duration = Duration::from_secs(2);
 
@@ -71,6 +73,9 @@ impl PeerListener {
             .max_concurrent_streams(STREAMS_MAX)
             // After a pause, this node reads all the requests that timed out meanwhile at once.
             .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
+            // HTTP/2's flow control must not be narrower than the window of a link between Regions.
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(2 * STREAM_WINDOW_BYTES)
             .http2_keepalive_interval(Some(Duration::from_secs(10)))
             .http2_keepalive_timeout(Some(Duration::from_secs(10)))
             .add_routes(routes);

@@ -6,4 +6,5 @@ pub(crate) mod listener;
 pub(crate) mod old_nodes;
 pub(crate) mod peers;
 mod refusals;
+pub(crate) mod streams;
 pub(crate) mod wire;

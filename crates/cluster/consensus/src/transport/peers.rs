@@ -18,6 +18,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_rustls::client::TlsStream;
 use tonic::Status;
@@ -29,10 +30,14 @@ use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _};
 
 use crate::proto::raft_client::RaftClient;
-use crate::proto::{DescribeReply, DescribeRequest, Done, Echo};
+use crate::proto::{
+    AppendReply, AppendRequest, AwaitAppliedRequest, Confirmation, DescribeReply, DescribeRequest,
+    Done, Echo, Progress, ReadIndexReply,
+};
 use crate::transport::group_name::OwnGroup;
 use crate::transport::old_nodes::OldNodes;
 use crate::transport::refusals::RefusalLog;
+use crate::transport::streams::{Reply, Streams};
 use crate::transport::wire;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries
@@ -178,7 +183,14 @@ pub(crate) struct Peer {
     pub(crate) name: NodeName,
     control: PeerChannel,
     bulk: PeerChannel,
+    own_group: OwnGroup,
+    appends: Streams<AppendRequest, AppendReply>,
+    read_indexes: Streams<Confirmation, ReadIndexReply>,
+    confirmations: Streams<Done, Confirmation>,
+    progress: Streams<AwaitAppliedRequest, Progress>,
     echo: Mutex<Option<(Echo, Instant)>>,
+    /// The highest index that a request has needed this peer to apply.
+    pub(crate) awaited_commit: watch::Sender<u64>,
 }
 
 impl Peer {
@@ -188,6 +200,31 @@ impl Peer {
 
     pub(crate) fn bulk(&self) -> RaftClient<PeerChannel> {
         limited(self.bulk.clone())
+    }
+
+    pub(crate) async fn append(&self, request: AppendRequest) -> Reply<AppendReply> {
+        let open = |requests| async { self.control().append_each(requests).await };
+        let call_once = |request| async { self.control().append(request).await };
+        self.appends.call(self.own_group.introduction(), request, open, call_once).await
+    }
+
+    pub(crate) async fn read_index(&self, request: Confirmation) -> Reply<ReadIndexReply> {
+        let open = |requests| async { self.control().read_index_each(requests).await };
+        let call_once = |request| async move { self.control().read_index(request).await };
+        self.read_indexes.call(self.own_group.introduction(), request, open, call_once).await
+    }
+
+    pub(crate) async fn confirm(&self) -> Reply<Confirmation> {
+        let open = |requests| async { self.control().confirm_each(requests).await };
+        let call_once = |request| async move { self.control().confirm(request).await };
+        self.confirmations.call(self.own_group.introduction(), Done {}, open, call_once).await
+    }
+
+    pub(crate) async fn await_applied(&self, index: u64) -> Reply<Progress> {
+        let open = |requests| async { self.control().await_applied_each(requests).await };
+        let call_once = |_| async { Err(Status::unimplemented("the peer runs version 0.4.0")) };
+        let request = AwaitAppliedRequest { index };
+        self.progress.call(self.own_group.introduction(), request, open, call_once).await
     }
 
     /// Returns the newest reading of the peer's clock, and the time of its arrival.
@@ -291,7 +328,18 @@ impl Peers {
         };
         let control = channel()?;
         let bulk = channel()?;
-        let peer = Arc::new(Peer { name: name.clone(), control, bulk, echo: Mutex::default() });
+        let peer = Arc::new(Peer {
+            name: name.clone(),
+            control,
+            bulk,
+            own_group: self.group.clone(),
+            appends: Streams::default(),
+            read_indexes: Streams::default(),
+            confirmations: Streams::default(),
+            progress: Streams::default(),
+            echo: Mutex::default(),
+            awaited_commit: watch::Sender::new(0),
+        });
         known.insert(node, (address.to_owned(), Arc::clone(&peer)));
         Ok(peer)
     }

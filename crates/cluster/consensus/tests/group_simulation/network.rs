@@ -2,20 +2,25 @@
 //!
 //! Each message is one datagram, so it can be delayed, overtaken or lost on its own. The datagram
 //! holds only the number of the message, which waits in [`Mail`]. HTTP/2 and TLS are left out.
+//! The same holds for each call on a stream.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use http_body_util::{BodyExt as _, Full};
+use bytes::Bytes;
+use futures::StreamExt as _;
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use hyper::body::Frame;
 use meridian_consensus::{Connection, Group, Transport};
 use meridian_model::NodeName;
 use meridian_pki::tls::PeerIdentity;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
+use tonic::codegen::http::{Request, Response, Uri};
 use tower::{BoxError, ServiceExt as _};
 use turmoil::net::UdpSocket;
 
@@ -29,6 +34,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 enum Message {
     Request(u64, Request<Body>),
     Response(u64, Response<Body>),
+    /// A further part of a stream, and its way into the body that the receiver reads.
+    Frame(Frame<Bytes>, mpsc::UnboundedSender<Frame<Bytes>>),
 }
 
 impl Message {
@@ -36,6 +43,7 @@ impl Message {
         match self {
             Self::Request(_, request) => request.headers_mut().remove("meridian-generations-bin"),
             Self::Response(_, response) => response.headers_mut().remove("meridian-has-generation"),
+            Self::Frame(..) => None,
         };
     }
 }
@@ -106,6 +114,7 @@ impl Interface {
                         drop(caller.send(response));
                     }
                 }
+                Message::Frame(frame, body) => drop(body.send(frame)),
                 Message::Request(call, request) => {
                     tokio::spawn(self.clone().answer(group.clone(), call, request, sender.ip()));
                 }
@@ -115,12 +124,19 @@ impl Interface {
 
     async fn answer(self, group: Group, call: u64, request: Request<Body>, to: IpAddr) {
         let is_snapshot = request.uri().path().ends_with("InstallSnapshot");
+        let is_stream = is_stream(request.uri());
+        let is_old = self.machine.shared.mail.lock().earlier_version == Some(self.machine.node);
+        if is_stream && is_old {
+            let refusal = Status::unimplemented("").into_http();
+            return self.send(to, Message::Response(call, refusal)).await;
+        }
         let Ok(response) = group.service().oneshot(request).await;
         let (head, body) = response.into_parts();
         if is_snapshot && Status::from_header_map(&head.headers).is_none() {
             self.machine.shared.count("a snapshot is installed");
         }
-        let body = Body::new(body.collect().await.unwrap());
+        let body =
+            if is_stream { self.relay(body, to) } else { Body::new(body.collect().await.unwrap()) };
         self.send(to, Message::Response(call, Response::from_parts(head, body))).await;
     }
 
@@ -129,7 +145,11 @@ impl Interface {
         let connection = Arc::downgrade(&self.port().connection);
         let identity = PeerIdentity { name: self.name.clone(), connection };
         head.extensions.insert(identity);
-        let body = Body::new(Full::new(body.collect().await?.to_bytes()));
+        let body = if is_stream(&head.uri) {
+            self.relay(body, turmoil::lookup(host(to)))
+        } else {
+            Body::new(Full::new(body.collect().await?.to_bytes()))
+        };
         let (caller, response) = oneshot::channel();
         let call = self.machine.shared.mail.lock().next_number();
         self.machine.shared.mail.lock().calls.insert(call, (to, caller));
@@ -137,6 +157,19 @@ impl Interface {
         self.send(turmoil::lookup(host(to)), request).await;
         let response = tokio::time::timeout(SILENCE_MAX, response).await.ok().and_then(Result::ok);
         response.ok_or_else(|| Status::unavailable("the connection was reset"))
+    }
+
+    /// Sends each part of `body` as a message. Returns the body in which they arrive, which ends
+    /// with this process.
+    fn relay(&self, mut body: Body, to: IpAddr) -> Body {
+        let (arrivals, arrived) = mpsc::unbounded_channel();
+        let interface = self.clone();
+        tokio::spawn(async move {
+            while let Some(Ok(frame)) = body.frame().await {
+                interface.send(to, Message::Frame(frame, arrivals.clone())).await;
+            }
+        });
+        Body::new(StreamBody::new(UnboundedReceiverStream::new(arrived).map(Ok::<_, Status>)))
     }
 
     async fn send(&self, to: IpAddr, mut message: Message) {
@@ -155,6 +188,10 @@ impl Interface {
             self.port().socket.send_to(&number.to_be_bytes(), (to, PORT)).await.unwrap();
         }
     }
+}
+
+fn is_stream(uri: &Uri) -> bool {
+    uri.path().ends_with("Each")
 }
 
 impl Transport for Interface {

@@ -265,6 +265,22 @@ async fn forwarded_requests_fail_after_the_leader_was_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_still_works_gets_more_time_for_a_forwarded_request() {
+    let forward = Duration::from_millis(500);
+    let mut cluster = Cluster::start_with(3, Timing { forward, ..Timing::default() }).await;
+    let leader = cluster.leader().await;
+    cluster.group(leader).set_forward_handler(Arc::new(Stuck::default()));
+    let follower = cluster.group(cluster.ids().into_iter().find(|node| *node != leader).unwrap());
+    follower.read_barrier(deadline()).await.unwrap();
+
+    let sent_at = Instant::now();
+    let answer = follower.forward(Bytes::from_static(b"slow"), Effects::Any).await;
+    assert!(matches!(answer, Err(ForwardError::Unknown { .. })), "{answer:?}");
+    assert!(sent_at.elapsed() >= forward * 3);
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_is_handed_over_on_request_and_on_shutdown() {
     let mut cluster = Cluster::start(3).await;
     let first = cluster.leader().await;

@@ -3,8 +3,7 @@
 
 use meridian_crypto::RegionSigner;
 use meridian_fuzz_support::Campaign;
-use meridian_model::{ErrorCode, KeyId, Region, Timestamp};
-use meridian_state::OutboxRow;
+use meridian_model::{ErrorCode, KeyId, Region};
 use meridian_state::records::messages::Message;
 use prost::Message as _;
 
@@ -31,18 +30,19 @@ fn frames_of_a_link() {
     let route =
         Route { cluster_id: "c".into(), from: region("us-east-1"), to: region("us-west-2") };
     let envelope = |(sequence, message): (u64, Message)| {
-        let row = OutboxRow {
-            to: route.to.clone(),
-            sequence,
-            committed_at: Timestamp::from_millis(1_000),
-            message,
-        };
         let sealed = wire::SealedMaterial {
             transport_key_id: vec![1; 16].into(),
             encapsulated_key: vec![2; 32].into(),
             ciphertext: vec![3; 49].into(),
         };
-        signed_envelope(&signer, &route, &row, (sequence == 2).then_some(sealed)).expect("signed")
+        let entry = wire::Entry {
+            committed_at_ms: 1_000,
+            message: encode_message(&message),
+            sealed: (sequence == 2).then_some(sealed),
+            client_request: if sequence == 3 { vec![4; 9] } else { Vec::new() }.into(),
+        };
+        let further = if sequence == 1 { Vec::new() } else { vec![entry.clone()] };
+        signed_envelope(&signer, &route, sequence, entry, further).expect("signed")
     };
     let genuine: Vec<wire::Envelope> = (1..).zip(messages()).map(envelope).collect();
     let heartbeat = LinkFrame::new(wire::Heartbeat::default());

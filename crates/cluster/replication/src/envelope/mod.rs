@@ -1,5 +1,5 @@
-//! Envelopes: a message with its sequence number, its key material if any, and a signature over all
-//! of it.
+//! Envelopes: consecutive messages with their sequence numbers, any key material, and one signature
+//! over all of it.
 //!
 //! Always true: the signed text contains the cluster, both Regions and the sequence number, and two
 //! different envelopes never have the same signed text.
@@ -14,8 +14,7 @@ use meridian_crypto::{
     MaterialBinding, RegionSignatureError, RegionSigner, RegionVerifier, SecretTransportBinding,
     TransportBinding,
 };
-use meridian_model::{Region, Timestamp};
-use meridian_state::OutboxRow;
+use meridian_model::Region;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::records::messages::{MaterialReference, Message};
@@ -79,19 +78,23 @@ pub fn decode_message(bytes: &[u8]) -> Result<Message, MessageError> {
     }
 }
 
-/// Creates the envelope of an outbox row, signed by the sending Region.
+/// Creates an envelope that begins with message number `sequence`, signed by the sending Region.
 pub(crate) fn signed_envelope(
     signer: &RegionSigner,
     route: &Route,
-    row: &OutboxRow,
-    sealed: Option<wire::SealedMaterial>,
+    sequence: u64,
+    first: wire::Entry,
+    further: Vec<wire::Entry>,
 ) -> Result<wire::Envelope, RegionSignatureError> {
+    let wire::Entry { committed_at_ms, message, sealed, client_request } = first;
     let mut envelope = wire::Envelope {
-        sequence: row.sequence,
-        committed_at_ms: row.committed_at.as_millis(),
-        message: encode_message(&row.message),
+        sequence,
+        committed_at_ms,
+        message,
         sealed,
         signature: Bytes::new(),
+        client_request,
+        further,
     };
     envelope.signature =
         signer.sign(SignatureDomain::LINK_MESSAGE, &envelope_text(route, &envelope))?.into();
@@ -182,27 +185,39 @@ pub(crate) fn material_binding(reference: &MaterialReference) -> MaterialBinding
 }
 
 impl wire::Envelope {
-    /// Returns the time at which the sending Region committed the message.
-    pub(crate) fn committed_at(&self) -> Timestamp {
-        Timestamp::from_millis(self.committed_at_ms)
+    /// Returns all messages, in their order.
+    pub fn entries(&self) -> impl Iterator<Item = wire::Entry> {
+        let first = wire::Entry {
+            committed_at_ms: self.committed_at_ms,
+            message: self.message.clone(),
+            sealed: self.sealed.clone(),
+            client_request: self.client_request.clone(),
+        };
+        std::iter::once(first).chain(self.further.iter().cloned())
     }
 }
 
+/// One message without a client's request has the same text as in protocol version 2.
 fn envelope_text(route: &Route, envelope: &wire::Envelope) -> Vec<u8> {
-    let text = SignedText::for_route(route)
-        .field(&envelope.sequence.to_be_bytes())
-        .field(&envelope.committed_at_ms.to_be_bytes())
-        .field(&envelope.message);
-    match &envelope.sealed {
-        None => text.field(&[0]).0,
-        Some(sealed) => {
-            text.field(&[1])
+    let mut text = SignedText::for_route(route).field(&envelope.sequence.to_be_bytes());
+    for entry in envelope.entries() {
+        let has_request = !entry.client_request.is_empty();
+        let optional_parts = u8::from(entry.sealed.is_some()) | u8::from(has_request) << 1;
+        text = text
+            .field(&entry.committed_at_ms.to_be_bytes())
+            .field(&entry.message)
+            .field(&[optional_parts]);
+        if let Some(sealed) = &entry.sealed {
+            text = text
                 .field(&sealed.transport_key_id)
                 .field(&sealed.encapsulated_key)
-                .field(&sealed.ciphertext)
-                .0
+                .field(&sealed.ciphertext);
+        }
+        if has_request {
+            text = text.field(&entry.client_request);
         }
     }
+    text.0
 }
 
 /// Concatenated fields, each preceded by its length (8 bytes, big-endian).
@@ -238,18 +253,13 @@ mod tests {
         Route { cluster_id: "c".into(), from: region("us-east-1"), to: region("us-west-2") }
     }
 
-    fn row() -> OutboxRow {
-        OutboxRow {
-            to: region("us-west-2"),
-            sequence: 7,
-            committed_at: Timestamp::from_millis(1_000),
-            message: Message::ReplicaCreated(KeyId::multi_region([3; 16])),
-        }
+    fn message() -> Message {
+        Message::ReplicaCreated(KeyId::multi_region([3; 16]))
     }
 
     #[test]
     fn a_message_survives_its_encoding_and_nothing_else_is_one() {
-        let message = row().message;
+        let message = message();
         let bytes = encode_message(&message);
         assert_eq!(decode_message(&bytes).expect("encoded by this build"), message);
         assert!(matches!(decode_message(&[]), Err(MessageError::Empty)));
@@ -267,13 +277,26 @@ mod tests {
             encapsulated_key: vec![1; 32].into(),
             ciphertext: vec![2; 49].into(),
         };
-        let envelope = signed_envelope(&signer, &route(), &row(), Some(sealed)).expect("signed");
+        let entry = wire::Entry {
+            committed_at_ms: 1_000,
+            message: encode_message(&message()),
+            sealed: Some(sealed),
+            client_request: vec![3; 9].into(),
+        };
+        let envelope =
+            signed_envelope(&signer, &route(), 7, entry.clone(), vec![entry]).expect("signed");
         let verifies = |route: &Route, envelope: &wire::Envelope| {
             verify_envelope(signer.verifier(), route, envelope).is_ok()
         };
         assert!(verifies(&route(), &envelope));
 
-        let changes: [fn(&mut wire::Envelope); 8] = [
+        let changes: [fn(&mut wire::Envelope); 14] = [
+            |envelope| envelope.client_request.clear(),
+            |envelope| envelope.further.clear(),
+            |envelope| envelope.further.push(wire::Entry::default()),
+            |envelope| envelope.further[0].client_request.clear(),
+            |envelope| envelope.further[0].sealed = None,
+            |envelope| envelope.further[0].committed_at_ms += 1,
             |envelope| envelope.sequence += 1,
             |envelope| envelope.committed_at_ms += 1,
             |envelope| {

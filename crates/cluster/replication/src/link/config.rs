@@ -51,7 +51,7 @@ pub struct LinkTiming {
     pub connect: Duration,
     /// Pause after the first failure. It doubles with each further failure.
     pub backoff_min: Duration,
-    /// Maximum pause after a failure.
+    /// Maximum pause after a failure that needs an operator. Other pauses are shorter.
     pub backoff_max: Duration,
     /// Acknowledged messages are removed from the outbox after this time without a new
     /// acknowledgement, or as soon as there are 64 of them.

@@ -20,6 +20,7 @@ use crate::link::dialer::{PeerAddress, PeerNodes, with_learned};
 use crate::link::fencing::SessionFence;
 use crate::link::log::LinkLog;
 use crate::link::metrics::{DirectionMetrics, LinkLabels, LinkMetrics};
+use crate::link::offers::Offers;
 use crate::link::status::LinkStatusWatch;
 use crate::local::{AskHandler, LocalRegion, MaterialResealer};
 use crate::wire::Reason;
@@ -82,8 +83,9 @@ pub(crate) struct Link {
     /// The active session from that Region.
     pub(crate) active_session: SessionFence,
     pub(crate) leader_hint: LeaderHint,
-    /// The last leader of that Region that has said it is waiting for this link; 0 before that.
-    pub(crate) waiting_leader: watch::Sender<NodeId>,
+    /// The last node of that Region that has called as its new leader; 0 before that.
+    pub(crate) new_leader: watch::Sender<NodeId>,
+    pub(crate) offers: Arc<Offers>,
     nodes: Mutex<KnownNodes>,
     /// Ends the pause before the next attempt to connect.
     pub(crate) wakeup: Notify,
@@ -122,7 +124,8 @@ impl Link {
             log: LinkLog::default(),
             active_session: SessionFence::default(),
             leader_hint: LeaderHint::default(),
-            waiting_leader: watch::Sender::new(NodeId(0)),
+            new_leader: watch::Sender::new(NodeId(0)),
+            offers: Arc::default(),
             nodes: Mutex::new(KnownNodes {
                 configured: nodes.addresses().to_vec(),
                 announced: None,

@@ -32,6 +32,7 @@ pub(crate) struct PeerNodes {
 #[derive(Clone)]
 pub(crate) struct PeerNode {
     pub(crate) name: NodeName,
+    address: String,
     channel: Channel,
 }
 
@@ -45,7 +46,7 @@ impl PeerNodes {
         let connect = |PeerAddress { node, address }: &PeerAddress| {
             let name = NodeName { region: region.clone(), node: *node };
             match meridian_consensus::connect(tls, &name, address.clone()) {
-                Ok(channel) => Ok(PeerNode { name, channel }),
+                Ok(channel) => Ok(PeerNode { name, address: address.clone(), channel }),
                 Err(source) => Err(InvalidAddress { name, address: address.clone(), source }),
             }
         };
@@ -61,6 +62,15 @@ impl PeerNodes {
         &self.nodes
     }
 
+    /// Returns each node once. A node with several addresses uses them in turn, the newest first.
+    pub(crate) fn each_once(&self, round: usize) -> impl Iterator<Item = &PeerNode> {
+        let mut by_number: BTreeMap<NodeId, Vec<&PeerNode>> = BTreeMap::new();
+        for node in self.nodes.iter().rev() {
+            by_number.entry(node.name.node).or_default().push(node);
+        }
+        by_number.into_values().map(move |addresses| addresses[round % addresses.len()])
+    }
+
     /// Returns the node for the next attempt: `hint` if it is known, otherwise each node in turn.
     /// `None` if there are no nodes.
     pub(crate) fn choose(&self, hint: Option<NodeId>, attempt: u32) -> Option<&PeerNode> {
@@ -72,6 +82,12 @@ impl PeerNodes {
 }
 
 impl PeerNode {
+    /// Returns the same node with a connection of its own.
+    pub(crate) fn with_new_connection(&self, tls: &PeerTls) -> Self {
+        let channel = meridian_consensus::connect(tls, &self.name, self.address.clone());
+        Self { channel: channel.expect("this name was accepted before"), ..self.clone() }
+    }
+
     /// Returns a client of the node. It connects when it is first used.
     pub(crate) fn client(&self) -> LinkClient {
         let limit = wire::ASK_BYTES_MAX + ASK_OVERHEAD_BYTES;

@@ -12,7 +12,7 @@ use meridian_system::fault_gate::{FaultGate, MessageDropped};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::wire::LinkFrame;
+use crate::wire::{FRAME_BYTES_MIN, LinkFrame, WINDOW_BYTES};
 
 /// Returns the frames that `gate` lets pass from `from` to `to`. The stream ends with an error at
 /// the first frame that does not pass.
@@ -38,7 +38,7 @@ pub(crate) fn pass_through_gate(
 
 /// Maximum number of frames that are delayed at the same time. Further frames wait in the bounded
 /// channel.
-const DELAYED_FRAMES_MAX: usize = 1_024;
+const DELAYED_FRAMES_MAX: usize = 2 * WINDOW_BYTES / FRAME_BYTES_MIN;
 
 #[cfg(test)]
 mod tests {
@@ -79,7 +79,7 @@ mod tests {
         let gate = Arc::new(Slow { passed: AtomicU64::new(0), cut_after });
         let (send, receive) = mpsc::channel(256);
         for last_applied in 0..frames {
-            send.try_send(LinkFrame::new(Ack { last_applied })).expect("room");
+            send.try_send(LinkFrame::new(Ack { last_applied, ..Ack::default() })).expect("room");
         }
         drop(send);
         let start = Instant::now();

@@ -61,8 +61,8 @@ impl LinkMetrics {
         let help = "Time from the commit here until every Region in the key set has acknowledged \
                     the message, measured on the link to the last one";
         links.register("shared_change_everywhere_seconds", help, self.shared_everywhere.clone());
-        links.register("envelopes_sent", "Envelopes sent, including retries", self.sent.clone());
-        links.register("envelopes_applied", "Envelopes applied here", self.applied.clone());
+        links.register("envelopes_sent", "Messages sent, including retries", self.sent.clone());
+        links.register("envelopes_applied", "Messages applied here", self.applied.clone());
         links.register(
             "envelopes_duplicate",
             "Received envelopes that had already been applied",

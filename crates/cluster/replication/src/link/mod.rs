@@ -12,5 +12,6 @@ pub(crate) mod gauges;
 pub(crate) mod introductions;
 pub(crate) mod log;
 pub mod metrics;
+pub(crate) mod offers;
 pub(crate) mod readings;
 pub mod status;

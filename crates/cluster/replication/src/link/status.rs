@@ -60,7 +60,7 @@ pub struct IncomingStatus {
     pub last_applied: u64,
     /// Everything that the other Region committed before this time is applied here.
     pub complete_as_of: Option<Timestamp>,
-    /// Lag of the newest 1,024 envelopes and heartbeats.
+    /// Lag of the newest 1,024 messages and heartbeats.
     pub lag: LagSummary,
     /// Number of refused envelopes and sessions, by reason.
     pub refused: BTreeMap<&'static str, u64>,

@@ -166,6 +166,13 @@ pub trait AskHandler: Send + Sync {
     ) -> BoxFuture<'a, Result<Bytes, CannotAnswer>> {
         self.answer(&from.region, question)
     }
+
+    /// Decides about the client's `request` for a replica that `from` offers. The link waits for
+    /// this, so it must refuse rather than block. `unapplied` replicas are about to be created.
+    fn accepts_offer(&self, from: &Region, request: &[u8], unapplied: usize) -> bool {
+        let _ = (from, request, unapplied);
+        false
+    }
 }
 
 /// The request cannot be handled at the moment.

@@ -64,7 +64,7 @@ pub(crate) async fn handle_greeting(
         && site.local.read_barrier(site.timing.connect).await.is_ok();
     let is_linked = theirs.is_some_and(|theirs| site.check_groups(&link.peer, &theirs).is_ok());
     if leads && is_linked && request.is_catching_up {
-        link.waiting_leader.send_replace(peer.node);
+        link.new_leader.send_replace(peer.node);
         put_access_first(site, link).await;
     }
 

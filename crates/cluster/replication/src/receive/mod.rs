@@ -2,6 +2,7 @@
 //! requests.
 
 pub(crate) mod answer;
+mod opening;
 pub(crate) mod receiver;
 pub(crate) mod session;
 pub(crate) mod witness;

@@ -18,9 +18,11 @@ use crate::envelope::transport_keys::TransportKeys;
 use crate::envelope::{MESSAGE_FORMAT, OLDEST_MESSAGE_FORMAT};
 use crate::link::context::{Credentials, Link, LinkContext};
 use crate::link::introductions::Introduced;
+use crate::link::offers::report_of;
 use crate::link::status::{LinkProblem, VersionRange};
 use crate::receive::answer;
-use crate::receive::session::{Frames, ReceiverSession, SessionEnd, SessionKeys};
+use crate::receive::opening::{Opener, SessionKeys};
+use crate::receive::session::{Frames, ReceiverSession, SessionEnd};
 use crate::wire::link_frame::Body;
 use crate::wire::{self, LinkFrame, Reason, SESSION_ID_LEN};
 
@@ -190,6 +192,10 @@ async fn accept_session<'a>(
     }
     link.leader_hint.set(Some(peer.node));
     link.wakeup.notify_one();
+    let former_leader = link.status_watch.incoming.borrow().peer_leader;
+    if former_leader.is_some_and(|former| former != peer.node) {
+        link.new_leader.send_replace(peer.node);
+    }
     let cursor = site.local.state().cursor(&peer.region);
     let last_applied = cursor.last_applied;
     if hello.acknowledged > Some(last_applied) {
@@ -210,22 +216,13 @@ async fn accept_session<'a>(
         message_format: MESSAGE_FORMAT.into(),
         introduction: site.introduce(&link.peer),
         last_applied_committed_at_ms: Some(cursor.last_applied_committed_at.as_millis()),
+        decision_basis: report_of(&site.local.state()),
     };
     out.send(LinkFrame::new(welcome)).await.map_err(|_| SessionEnd::Closed)?;
     guard.disarm();
     let own = SessionKeys { identity, keys, session: hello.session };
-    Ok(ReceiverSession::new(
-        site,
-        link,
-        route,
-        verifier,
-        frames,
-        out,
-        own,
-        last_applied,
-        superseded,
-        theirs,
-    ))
+    let opener = Opener::new(site, link, verifier, own);
+    Ok(ReceiverSession::new(site, link, opener, frames, out, last_applied, superseded, theirs))
 }
 
 async fn check_group(

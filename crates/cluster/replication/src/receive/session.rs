@@ -5,36 +5,32 @@
 //! machine applies a message only if it is the next one in sequence, so a failure can delay a
 //! message but never skip or repeat it.
 //!
-//! Always true: an acknowledgement is sent only after the message was applied, and opened material
-//! is sealed again at once.
+//! Always true: an acknowledgement is sent only after the message was applied.
 
 use std::time::Instant;
 
-use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{FutureExt, StreamExt};
-use meridian_crypto::transport::possession;
-use meridian_crypto::{RegionVerifier, SealedMaterial, SealedSecret};
 use meridian_model::{NodeId, Timestamp};
-use meridian_pki::{RegionIdentity, signed_promotions};
 use meridian_state::records::command::Arrival;
-use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
-use meridian_state::records::messages::{Delivered, MaterialReference, Message};
-use meridian_state::records::plans::PlanMessage;
+use meridian_state::records::ownership::CONVERTED_FORMAT;
 use meridian_state::records::recovery::Incarnation;
-use meridian_state::records::signed_promotions::SignedPromotion;
 use meridian_state::{Command, Op};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::envelope::transport_keys::{OpenError, TransportKeys};
-use crate::envelope::{self, Route};
 use crate::link::context::{Link, LinkContext};
 use crate::link::introductions::Introduced;
-use crate::local::{ProposeError, ResealError};
+use crate::link::offers::report_of;
+use crate::local::ProposeError;
+use crate::receive::opening::{Opener, SessionKeys};
 use crate::wire::link_frame::Body;
-use crate::wire::{self, LinkFrame, Reason};
+use crate::wire::{self, FRAME_BYTES_MIN, LinkFrame, Reason, WINDOW_BYTES};
+
+/// A session reads no further frames while this many bytes are waiting for the log. It is more than
+/// a sender's window, so that heartbeats are answered while the log is slow.
+const PIPELINE_BYTES_MAX: usize = 2 * WINDOW_BYTES;
 
 /// Frames from the other Region.
 pub(crate) type Frames = BoxStream<'static, Result<LinkFrame, tonic::Status>>;
@@ -90,10 +86,9 @@ impl SessionEnd {
 }
 
 /// A completed step of the pipeline. Steps complete in the order of the received frames.
-#[derive(Clone, Copy)]
 enum ReceiveStep {
-    /// The proposal of an envelope has ended.
-    Proposed { sequence: u64, committed_at: Timestamp, result: Result<(), ProposeError> },
+    /// The proposal of the messages up to `sequence` has ended.
+    Proposed { sequence: u64, commit_times: Vec<Timestamp>, result: Result<(), ProposeError> },
     /// A heartbeat. All messages that the other Region committed before this time precede it in the
     /// pipeline.
     CompleteAsOf(Timestamp),
@@ -101,27 +96,18 @@ enum ReceiveStep {
     Stored,
 }
 
-/// Identity and keys of this Region for one session.
-pub(crate) struct SessionKeys {
-    /// Signs all transport keys of the session, even if another identity is loaded meanwhile.
-    pub(crate) identity: RegionIdentity,
-    pub(crate) keys: TransportKeys,
-    /// Session ID, which is signed together with each key.
-    pub(crate) session: Bytes,
-}
-
 pub(crate) struct ReceiverSession<'a> {
     site: &'a LinkContext,
     link: &'a Link,
-    route: Route,
-    verifier: RegionVerifier,
+    opener: Opener<'a>,
     frames: Frames,
     out: &'a mpsc::Sender<LinkFrame>,
-    own: SessionKeys,
     /// The next sequence number to be proposed.
     expected: u64,
     last_applied: u64,
-    pipeline: FuturesOrdered<BoxFuture<'a, ReceiveStep>>,
+    /// Each step comes with its share of `pipeline_bytes`.
+    pipeline: FuturesOrdered<BoxFuture<'a, (ReceiveStep, usize)>>,
+    pipeline_bytes: usize,
     superseded: CancellationToken,
     /// The group of the sender.
     theirs: Introduced,
@@ -132,28 +118,23 @@ impl<'a> ReceiverSession<'a> {
     pub(crate) fn new(
         site: &'a LinkContext,
         link: &'a Link,
-        route: Route,
-        verifier: RegionVerifier,
+        opener: Opener<'a>,
         frames: Frames,
         out: &'a mpsc::Sender<LinkFrame>,
-        own: SessionKeys,
         last_applied: u64,
         superseded: CancellationToken,
         theirs: Introduced,
     ) -> Self {
-        let expected = last_applied + 1;
-        let pipeline = FuturesOrdered::new();
         Self {
             site,
             link,
-            route,
-            verifier,
+            opener,
             frames,
             out,
-            own,
-            expected,
+            expected: last_applied + 1,
             last_applied,
-            pipeline,
+            pipeline: FuturesOrdered::new(),
+            pipeline_bytes: 0,
             superseded,
             theirs,
         }
@@ -181,7 +162,7 @@ impl<'a> ReceiverSession<'a> {
         }
         let mut silent_at = tokio::time::Instant::now() + self.site.timing.silence_max;
         loop {
-            let may_read = self.pipeline.len() < PIPELINE_MAX;
+            let may_read = self.pipeline_bytes < PIPELINE_BYTES_MAX;
             tokio::select! {
                 biased;
                 () = self.link.stop.cancelled() => return Err(SessionEnd::Stopped),
@@ -202,7 +183,7 @@ impl<'a> ReceiverSession<'a> {
                     silent_at = tokio::time::Instant::now() + self.site.timing.silence_max;
                     self.receive_frame(frame).await?;
                 }
-                () = tokio::time::sleep_until(self.own.keys.next_refresh().into()) => {}
+                () = tokio::time::sleep_until(self.opener.own.keys.next_refresh().into()) => {}
                 () = tokio::time::sleep_until(silent_at), if may_read => {
                     return Err(SessionEnd::Silent);
                 }
@@ -213,16 +194,18 @@ impl<'a> ReceiverSession<'a> {
 
     async fn receive_frame(&mut self, frame: LinkFrame) -> Result<(), SessionEnd> {
         self.check_group()?;
+        let weight = frame.weight();
         match frame.body {
-            Some(Body::Envelope(envelope)) => self.receive_envelope(&envelope).await,
+            Some(Body::Envelope(envelope)) => self.receive_envelope(&envelope, weight).await,
             Some(Body::Heartbeat(heartbeat)) => {
                 self.store_news(heartbeat.introduction.as_ref())?;
                 if heartbeat.complete_as_of_ms != 0 {
                     let as_of = Timestamp::from_millis(heartbeat.complete_as_of_ms);
-                    self.pipeline
-                        .push_back(std::future::ready(ReceiveStep::CompleteAsOf(as_of)).boxed());
+                    self.enqueue(std::future::ready(ReceiveStep::CompleteAsOf(as_of)), weight);
                 }
-                self.send(LinkFrame::new(wire::HeartbeatAck { number: heartbeat.number })).await
+                let decision_basis = report_of(&self.site.local.state());
+                let ack = wire::HeartbeatAck { number: heartbeat.number, decision_basis };
+                self.send(LinkFrame::new(ack)).await
             }
             _ => Err(SessionEnd::refused(Reason::Protocol)),
         }
@@ -231,7 +214,7 @@ impl<'a> ReceiverSession<'a> {
     /// Ends the session once an operator has admitted another group of the sender's Region.
     fn check_group(&self) -> Result<(), SessionEnd> {
         self.site
-            .check_same_group(&self.route.from, &self.theirs)
+            .check_same_group(&self.link.peer, &self.theirs)
             .map_err(|_| SessionEnd::OtherGroup)
     }
 
@@ -247,221 +230,78 @@ impl<'a> ReceiverSession<'a> {
         for op in news {
             // After a failure, the next heartbeat finds the same news.
             let proposed = self.site.local.propose(Command { at: self.site.clock.now(), op });
-            self.pipeline.push_back(proposed.map(|_| ReceiveStep::Stored).boxed());
+            self.enqueue(proposed.map(|_| ReceiveStep::Stored), FRAME_BYTES_MIN);
         }
         Ok(())
     }
 
-    async fn receive_envelope(&mut self, envelope: &wire::Envelope) -> Result<(), SessionEnd> {
+    fn enqueue(&mut self, step: impl Future<Output = ReceiveStep> + Send + 'a, bytes: usize) {
+        self.pipeline_bytes += bytes;
+        self.pipeline.push_back(step.map(move |step| (step, bytes)).boxed());
+    }
+
+    async fn receive_envelope(
+        &mut self,
+        envelope: &wire::Envelope,
+        weight: usize,
+    ) -> Result<(), SessionEnd> {
         let sequence = envelope.sequence;
         if sequence < self.expected {
             self.link.incoming.duplicates.inc();
             self.link.status_watch.incoming.send_modify(|status| status.duplicates += 1);
             return self.acknowledge().await;
         }
-        let refused = |reason| SessionEnd::Refused { reason, sequence };
-        let message = self.open_envelope(envelope).map_err(refused)?;
-        self.expected = sequence.checked_add(1).ok_or_else(|| refused(Reason::Sequence))?;
-        let committed_at = envelope.committed_at();
-        let from = self.route.from.clone();
-        let arrival = Arrival { from, sequence, committed_at, message };
-        // Two restores of a Region may use the same sequence numbers, so the group is named too.
-        let op = Op::ApplyMessageOf(self.theirs.facts.group, arrival);
-        let command = Command { at: self.site.clock.now(), op };
+        let opened = self.opener.open(envelope, self.expected);
+        let arrivals = opened.map_err(|reason| SessionEnd::Refused { reason, sequence })?;
+        self.expected = sequence + arrivals.len() as u64;
+        let last = self.expected - 1;
+        let commit_times = arrivals.iter().map(|arrival| arrival.committed_at).collect();
+        let at = self.site.clock.now();
+        let local = &self.site.local;
         // The pipeline polls new proposals in order of arrival, and the first poll submits the
         // command to the log. With Tokio's cooperative budget, the first poll could return early,
         // and a later proposal could overtake this one.
-        let proposed = tokio::task::unconstrained(self.site.local.propose(command));
-        self.pipeline.push_back(
-            proposed
-                .map(move |result| ReceiveStep::Proposed {
-                    sequence,
-                    committed_at,
-                    result: result.map(|_| ()),
-                })
-                .boxed(),
-        );
+        let proposals = self
+            .commands_for(arrivals)
+            .into_iter()
+            .map(|op| tokio::task::unconstrained(local.propose(Command { at, op })));
+        let proposed = try_join_all(proposals).map(move |result| ReceiveStep::Proposed {
+            sequence: last,
+            commit_times,
+            result: result.map(drop),
+        });
+        self.enqueue(proposed, weight);
         Ok(())
     }
 
-    /// Verifies the next envelope and returns its message, with the material resealed for this
-    /// Region.
-    fn open_envelope(&mut self, envelope: &wire::Envelope) -> Result<Delivered, Reason> {
-        let is_next = envelope.sequence == self.expected;
-        let message = envelope::decode_message(&envelope.message);
-        // Only the first page of a resync may follow a gap: the messages before it were trimmed.
-        if !is_next && !matches!(message, Ok(Message::Resync { page: 0 })) {
-            return Err(Reason::Sequence);
+    /// Two restores of a Region may use the same sequence numbers, so the commands name the group.
+    fn commands_for(&self, arrivals: Vec<Arrival>) -> Vec<Op> {
+        let group = self.theirs.facts.group;
+        // During a rolling upgrade, some nodes here couldn't read one command for all messages.
+        if self.site.local.state().format() < CONVERTED_FORMAT {
+            return arrivals
+                .into_iter()
+                .map(|arrival| Op::ApplyMessageOf(group, arrival))
+                .collect();
         }
-        envelope::verify_envelope(&self.verifier, &self.route, envelope)
-            .map_err(|_| Reason::Signature)?;
-        let message = message.map_err(|error| {
-            tracing::warn!(
-                from = %self.route.from, sequence = envelope.sequence, %error,
-                "message refused"
-            );
-            Reason::Message
-        })?;
-        if !is_next {
-            let from = &self.route.from;
-            let expected = self.expected;
-            tracing::warn!(
-                %from, expected, sequence = envelope.sequence,
-                "the other Region has trimmed messages; starting a resync"
-            );
-        }
-        // During a rolling upgrade, some nodes here couldn't read the command.
-        let format = message.format();
-        if format > envelope::OLDEST_MESSAGE_FORMAT && format > self.site.local.state().format() {
-            return Ok(Delivered::Plain(Message::NOTHING));
-        }
-        match (message, &envelope.sealed) {
-            (Message::TransferMaterial(reference), Some(sealed)) => {
-                let sealed = self.reseal(&reference, envelope.sequence, sealed)?;
-                Ok(Delivered::Material { reference, sealed })
-            }
-            (Message::Identity(message), Some(sealed)) => match *message {
-                IdentityMessage::Secret(reference) => {
-                    let sealed = self.reseal_secret(&reference, envelope.sequence, sealed)?;
-                    Ok(Delivered::Secret { reference, sealed })
-                }
-                _ => Err(Reason::Message),
-            },
-            (Message::SignedPromotion(promotion), None) => {
-                Ok(Delivered::Plain(self.verify_signed_promotion(promotion)))
-            }
-            (Message::Plan(message), None) => Ok(Delivered::Plain(self.verify_mandate(message))),
-            (Message::Rejoin { reference, proof }, None) => {
-                Ok(Delivered::Plain(self.verify_possession(reference, &proof, envelope.sequence)))
-            }
-            // Includes messages about material that the sender has deleted: they only advance the
-            // cursor.
-            (message, None) => Ok(Delivered::Plain(message)),
-            (_, Some(_)) => Err(Reason::Message),
-        }
+        vec![Op::ApplyMessagesOf(group, arrivals)]
     }
 
-    /// Returns the message if the signature of the operator is valid. Otherwise returns a message
-    /// without effect, so that the link continues.
-    fn verify_signed_promotion(&self, promotion: Box<SignedPromotion>) -> Message {
-        let checked = signed_promotions::check(
-            &self.site.credentials().authority,
-            &self.site.cluster_id,
-            &promotion,
-        );
-        let Err(error) = checked else { return Message::SignedPromotion(promotion) };
-        let error = &error as &dyn std::error::Error;
-        tracing::warn!(
-            from = %self.route.from, error, ?promotion.role,
-            "a signed promotion is not valid and was ignored"
-        );
-        Message::NOTHING
-    }
-
-    /// Returns the message, unless it is a mandate with a signature that is not valid.
-    fn verify_mandate(&self, message: Box<PlanMessage>) -> Message {
-        let is_valid = match &*message {
-            PlanMessage::Mandate(mandate) | PlanMessage::KnownMandate(mandate) => {
-                let notary = self.site.notary();
-                let state = self.site.local.state();
-                let is_vouched =
-                    state.is_vouched(&mandate.signed.decision.terms, &mandate.operator);
-                notary.accepts(mandate) || (is_vouched && notary.is_genuine(&mandate.signed))
-            }
-            PlanMessage::Pair { .. }
-            | PlanMessage::Offer(_)
-            | PlanMessage::Vouch(_)
-            | PlanMessage::Releasing(_)
-            | PlanMessage::Closed { .. }
-            | PlanMessage::Event(_) => true,
-        };
-        if !is_valid {
-            tracing::warn!(from = %self.route.from, "a mandate is not valid and was ignored");
-            self.link.count_refusal(Reason::Signature);
-            return Message::NOTHING;
-        }
-        Message::Plan(message)
-    }
-
-    /// Returns the request to rejoin a set if the sender has the same key material as this Region.
-    /// Otherwise returns a message without effect.
-    fn verify_possession(
-        &self,
-        reference: MaterialReference,
-        proof: &[u8],
-        sequence: u64,
-    ) -> Message {
-        let context = envelope::proof_context(&self.route, sequence);
-        let own = self
-            .site
-            .resealer
-            .open(&self.site.local.state(), &envelope::material_binding(&reference));
-        if own.is_ok_and(|own| possession::verify(&own, &context, proof)) {
-            Message::Rejoin { reference, proof: Vec::new() }
-        } else {
-            Message::NOTHING
-        }
-    }
-
-    /// Opens material with the transport key and seals it with a domain key. The material is in
-    /// clear only during this call, in locked memory.
-    fn reseal(
-        &mut self,
-        reference: &MaterialReference,
-        sequence: u64,
-        sealed: &wire::SealedMaterial,
-    ) -> Result<SealedMaterial, Reason> {
-        let binding = envelope::transport_binding(&self.route, reference, sequence);
-        let material = self.own.keys.open(sealed, &binding).map_err(reason_for_open_error)?;
-        let state = self.site.local.state();
-        self.site.resealer.seal(&state, &envelope::material_binding(reference), &material).map_err(
-            |error| {
-                tracing::warn!(
-                    from = %self.route.from, key_id = %reference.key_id, %error,
-                    "key material was not accepted"
-                );
-                reason_for_seal_error(&error)
-            },
-        )
-    }
-
-    /// Like [`Self::reseal`], for a secret of an identity.
-    fn reseal_secret(
-        &mut self,
-        reference: &SecretReference,
-        sequence: u64,
-        sealed: &wire::SealedMaterial,
-    ) -> Result<SealedSecret, Reason> {
-        let binding = envelope::secret_binding(&self.route, reference, sequence);
-        let secret = self.own.keys.open_secret(sealed, &binding).map_err(reason_for_open_error)?;
-        let state = self.site.local.state();
-        self.site.resealer.seal_secret(&state, reference, &secret).map_err(|error| {
-            tracing::warn!(
-                from = %self.route.from, %error,
-                "the secret of an identity was not accepted"
-            );
-            reason_for_seal_error(&error)
-        })
-    }
-
-    /// Processes `step` and all other completed steps, then acknowledges them with one frame.
-    async fn complete_steps(&mut self, step: ReceiveStep) -> Result<(), SessionEnd> {
+    /// Processes `first` and all other completed steps, then acknowledges them with one frame.
+    async fn complete_steps(&mut self, first: (ReceiveStep, usize)) -> Result<(), SessionEnd> {
         let before = self.last_applied;
-        let mut next = Some(step);
-        while let Some(step) = next {
+        let mut next = Some(first);
+        while let Some((step, bytes)) = next {
+            self.pipeline_bytes -= bytes;
             self.complete_step(step)?;
-            next = if self.pipeline.is_empty() {
-                None
-            } else {
-                self.pipeline.next().now_or_never().flatten()
-            };
+            next = self.pipeline.next().now_or_never().flatten();
         }
         if self.last_applied > before { self.acknowledge().await } else { Ok(()) }
     }
 
     fn complete_step(&mut self, step: ReceiveStep) -> Result<(), SessionEnd> {
-        let (sent_at, complete_as_of) = match step {
-            ReceiveStep::CompleteAsOf(as_of) => (as_of, Some(as_of)),
+        let (commit_times, complete_as_of) = match step {
+            ReceiveStep::CompleteAsOf(as_of) => (vec![as_of], Some(as_of)),
             ReceiveStep::Stored => return Ok(()),
             ReceiveStep::Proposed { result: Err(ProposeError::NotLeader { leader }), .. } => {
                 return Err(SessionEnd::NotLeader(leader));
@@ -469,9 +309,9 @@ impl<'a> ReceiverSession<'a> {
             ReceiveStep::Proposed { sequence, result: Err(_), .. } => {
                 return Err(SessionEnd::Refused { reason: Reason::Unavailable, sequence });
             }
-            ReceiveStep::Proposed { sequence, committed_at, result: Ok(()) } => {
+            ReceiveStep::Proposed { sequence, commit_times, result: Ok(()) } => {
                 let state = self.site.local.state();
-                let applied = state.cursor(&self.route.from).last_applied;
+                let applied = state.cursor(&self.link.peer).last_applied;
                 // After an admission, the cursor is beyond all messages of the former group.
                 self.check_group()?;
                 if Incarnation::of_sequence(applied) > Incarnation::of_sequence(sequence) {
@@ -482,13 +322,16 @@ impl<'a> ReceiverSession<'a> {
                     return Err(SessionEnd::Refused { reason: Reason::Unavailable, sequence });
                 }
                 self.last_applied = self.last_applied.max(sequence);
-                self.link.incoming.applied.inc();
-                (committed_at, state.complete_as_of(&self.route.from))
+                self.opener.note_applied(sequence);
+                self.link.incoming.applied.inc_by(commit_times.len() as u64);
+                (commit_times, state.complete_as_of(&self.link.peer))
             }
         };
-        let lag = self.site.clock.now().since(sent_at);
-        self.link.incoming.lag.observe(lag.as_secs_f64());
-        self.link.status_watch.record_lag(lag);
+        let now = self.site.clock.now();
+        for lag in commit_times.into_iter().map(|committed_at| now.since(committed_at)) {
+            self.link.incoming.lag.observe(lag.as_secs_f64());
+            self.link.status_watch.record_lag(lag);
+        }
         let last_applied = self.last_applied;
         self.link.status_watch.incoming.send_modify(|status| {
             status.last_applied = last_applied;
@@ -499,6 +342,7 @@ impl<'a> ReceiverSession<'a> {
 
     async fn refresh_keys(&mut self) -> Result<(), SessionEnd> {
         let replaced = self
+            .opener
             .own
             .keys
             .refresh(Instant::now())
@@ -506,15 +350,17 @@ impl<'a> ReceiverSession<'a> {
         if !replaced {
             return Ok(());
         }
-        let SessionKeys { identity, keys, session } = &self.own;
+        let SessionKeys { identity, keys, session } = &self.opener.own;
         let offer = keys
-            .offer(&identity.signer, &self.route, session)
+            .offer(&identity.signer, &self.opener.route, session)
             .map_err(|_| SessionEnd::refused(Reason::Unavailable))?;
         self.send(LinkFrame::new(offer)).await
     }
 
     async fn acknowledge(&mut self) -> Result<(), SessionEnd> {
-        self.send(LinkFrame::new(wire::Ack { last_applied: self.last_applied })).await
+        let decision_basis = report_of(&self.site.local.state());
+        self.send(LinkFrame::new(wire::Ack { last_applied: self.last_applied, decision_basis }))
+            .await
     }
 
     async fn send(&mut self, frame: LinkFrame) -> Result<(), SessionEnd> {
@@ -524,25 +370,3 @@ impl<'a> ReceiverSession<'a> {
         }
     }
 }
-
-/// Returns the reason for refusing material or a secret that cannot be opened.
-#[allow(clippy::needless_pass_by_value)] // passed to `map_err`
-fn reason_for_open_error(why: OpenError) -> Reason {
-    match why {
-        OpenError::UnknownKey => Reason::TransportKey,
-        OpenError::NotAuthentic => Reason::Material,
-    }
-}
-
-/// Returns the reason for refusing material or a secret that this Region cannot store.
-fn reason_for_seal_error(why: &ResealError) -> Reason {
-    match why {
-        ResealError::Sealed => Reason::Sealed,
-        ResealError::Missing | ResealError::Refused(_) => Reason::Material,
-    }
-}
-
-/// Maximum number of pending proposals and heartbeats of one link. At this number, the session
-/// reads no further frames. Larger than the window of a sender, so that heartbeats are answered
-/// while the log is slow.
-const PIPELINE_MAX: usize = 512;

@@ -13,8 +13,11 @@ use crate::link::backoff::Backoff;
 use crate::link::context::{LeaderHint, LinkContext};
 use crate::link::dialer::{PeerNode, PeerNodes};
 use crate::link::status::LinkProblem;
-use crate::send::sender::HINTS_WITHOUT_PAUSE_MAX;
 use crate::wire::{self, ask_reply};
+
+/// Number of leader hints that are followed without a pause. Nodes that name each other as the
+/// leader would otherwise cause a busy loop.
+const HINTS_WITHOUT_PAUSE_MAX: u32 = 3;
 
 /// Reason why a request has no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -14,10 +14,12 @@ use tokio_util::sync::CancellationToken;
 use crate::link::config::LinkTiming;
 use crate::link::context::{Link, LinkContext};
 use crate::link::status::outbox_length;
-use crate::send::session::WINDOW_ENVELOPES;
 
 /// Maximum interval between two checks.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// No digest is sent while more messages than this are unacknowledged.
+const DIGEST_BACKLOG_MAX: u64 = 256;
 
 /// Maintains `link` until `stop` is cancelled. This node must lead its Region.
 pub(crate) async fn run(site: &LinkContext, link: &Link, stop: &CancellationToken) {
@@ -124,7 +126,7 @@ impl Maintenance {
             return Some(Due::Trim { through: seen.last_sent });
         }
         // On a link that lags, a digest would only wait in the outbox.
-        let keeps_up = unacknowledged <= WINDOW_ENVELOPES as u64;
+        let keeps_up = unacknowledged <= DIGEST_BACKLOG_MAX;
         (seen.is_connected && keeps_up && now >= self.digest_at).then_some(Due::Digest)
     }
 

@@ -8,6 +8,8 @@ mod handshake;
 pub(crate) mod maintenance;
 pub(crate) mod membership;
 pub(crate) mod offline;
+mod packing;
+mod redial;
 pub(crate) mod sender;
 pub(crate) mod session;
 mod session_end;

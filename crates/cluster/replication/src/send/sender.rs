@@ -1,22 +1,35 @@
 //! The sending side of links: one task per other Region. It sends while this node leads its own
 //! Region.
 //!
-//! A task finds the leader of the other Region and holds a session with it. When the session ends,
-//! the task starts again with the search for the leader.
+//! A task calls all nodes of the other Region at once, so it finds their leader in one round trip,
+//! and no node that is down can delay it. When the session ends, the task starts again.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use meridian_model::NodeId;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::link::backoff::Backoff;
 use crate::link::context::{Link, LinkContext};
+use crate::link::dialer::PeerNode;
 use crate::link::status::LinkProblem;
-use crate::send::maintenance;
-use crate::send::session;
+use crate::send::session::SenderSession;
 use crate::send::session_end::SessionEnd;
+use crate::send::{maintenance, redial};
 use crate::wire::Reason;
+
+/// The longest pause between attempts while a problem may go away by itself.
+const OUTAGE_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// A session that lasted this long is replaced without a pause, because that can't become a busy
+/// loop.
+const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
 /// Runs the sending side of `link` while this node leads its Region, until the link is stopped.
 pub(crate) async fn run_while_leader(site: Arc<LinkContext>, link: Arc<Link>) {
@@ -74,120 +87,182 @@ struct LinkTask<'a> {
     backoff: &'a mut Backoff,
 }
 
-impl LinkTask<'_> {
+impl<'a> LinkTask<'a> {
     async fn run(mut self) {
-        let site = self.site;
-        let link = self.link;
-        let mut attempt = 0_u32;
-        let mut hints_followed = 0_u32;
-        // Other nodes may still name this node as the leader. Such hints are ignored.
-        let mut failed_node = None;
-        let mut waiting_leader = link.waiting_leader.subscribe();
+        let stop = self.stop.clone();
+        while let Some(session) = stop.run_until_cancelled(self.connect()).await {
+            let began_at = Instant::now();
+            let ended = self.serve(session).await;
+            let Some(problem) = stop.run_until_cancelled(self.problem_in(ended)).await.flatten()
+            else {
+                break;
+            };
+            self.record_end(Some(&problem));
+            self.backoff.reset();
+            // The next session gets a new transport key, so there is no reason to wait.
+            let needs_new_key = problem == LinkProblem::Refused(Reason::TransportKey);
+            if began_at.elapsed() < SETTLED_AFTER && !needs_new_key {
+                stop.run_until_cancelled(tokio::time::sleep(self.backoff.next_pause())).await;
+            }
+        }
+        self.record_end(None);
+    }
+
+    async fn serve(&self, session: SenderSession<'a>) -> SessionEnd {
+        let node = session.node;
+        let ended = tokio::select! {
+            ended = session.serve(&self.stop) => ended,
+            // A former leader that hangs would hold up the link until the session times out.
+            leader = other_than(node, self.link.new_leader.subscribe()) => {
+                SessionEnd::NotLeader(Some(leader))
+            }
+        };
+        self.link.leader_hint.set(None);
+        ended
+    }
+
+    /// Calls all nodes until one of them accepts a session.
+    async fn connect(&mut self) -> SenderSession<'a> {
+        let mut handshakes = FuturesUnordered::new();
+        let mut called = BTreeSet::new();
+        let mut problems = BTreeMap::new();
+        let mut round = 0;
         loop {
-            let nodes = site.nodes_of(link);
-            let Some(peer) = nodes.choose(link.leader_hint.get(), attempt) else {
-                if self.pause().await {
-                    return;
-                }
-                continue;
-            };
-            attempt = attempt.wrapping_add(1);
-            let node = &peer.name;
-            let ended = tokio::select! {
-                ended = session::run(site, link, peer, self.term, &self.stop) => ended,
-                // A silent node would hold up this link for as long as that Region waits for it.
-                leader = other_than(node.node, &mut waiting_leader) => {
-                    failed_node = None;
-                    SessionEnd::NotLeader(Some(leader))
-                }
-            };
-            self.record_session_end(&ended);
-            let at_once = match ended {
-                SessionEnd::Stopped => return,
-                SessionEnd::NotLeader(leader) => {
-                    let other = leader
-                        .filter(|leader| *leader != node.node && failed_node != Some(*leader));
-                    link.leader_hint.set(other);
-                    hints_followed += 1;
-                    other.is_some() && hints_followed <= HINTS_WITHOUT_PAUSE_MAX
-                }
-                SessionEnd::Problem { problem, was_connected } => {
-                    link.leader_hint.set(None);
-                    failed_node = Some(node.node);
-                    if let Some(loss) = problem.own_data_loss() {
-                        self.stop.run_until_cancelled(site.note_data_loss(&link.peer, loss)).await;
+            let nodes = self.site.nodes_of(self.link);
+            problems.retain(|number, _| nodes.all().iter().any(|node| node.name.node == *number));
+            for peer in nodes.each_once(round).filter(|peer| called.insert(peer.name.node)) {
+                handshakes.push(call_node(self.site, self.link, peer.clone(), self.term));
+            }
+            round += 1;
+
+            let mut pause = self.backoff.next_pause();
+            if !problems.values().any(LinkProblem::needs_operator) {
+                pause = pause.min(OUTAGE_PAUSE_MAX);
+            }
+            let mut next_round = std::pin::pin!(pause_unless_woken(self.site, self.link, pause));
+            loop {
+                let (node, begun) = tokio::select! {
+                    Some(finished) = handshakes.next() => finished,
+                    is_woken = &mut next_round => {
+                        if is_woken {
+                            self.backoff.reset();
+                        }
+                        break;
                     }
-                    if was_connected {
-                        self.backoff.reset();
-                        hints_followed = 0;
+                };
+                called.remove(&node);
+                match begun {
+                    Ok(session) => return session,
+                    Err(ended) => {
+                        problems
+                            .extend(self.problem_in(ended).await.map(|problem| (node, problem)));
+                        self.record_end(most_telling(problems.values()));
                     }
-                    // The next session gets a new transport key, so there is no reason to wait.
-                    was_connected && problem == LinkProblem::Refused(Reason::TransportKey)
                 }
-            };
-            if !at_once && self.pause().await {
-                return;
             }
         }
     }
 
-    /// Waits before the next attempt. Returns true if the link was stopped meanwhile.
-    async fn pause(&mut self) -> bool {
-        let pause = self.backoff.next_pause();
-        // Two Regions that wake each other must not do so in a busy loop.
-        let shortest = tokio::time::sleep(self.site.timing.backoff_min);
-        let woken = async { tokio::join!(shortest, self.link.wakeup.notified()) };
-        tokio::select! {
-            () = self.stop.cancelled() => return true,
-            () = tokio::time::sleep(pause) => {}
-            _ = woken => self.backoff.reset(),
+    /// Acts on what the end of a session or handshake has shown. Returns `None` after a stop.
+    async fn problem_in(&self, ended: SessionEnd) -> Option<LinkProblem> {
+        tracing::debug!(to = %self.link.peer, ?ended, "link session ended");
+        match ended {
+            SessionEnd::Stopped => None,
+            SessionEnd::NotLeader(leader) => {
+                // Requests to that Region need not wait for the session.
+                self.link.leader_hint.set(leader.or(self.link.leader_hint.get()));
+                Some(LinkProblem::NoLeader)
+            }
+            SessionEnd::Problem(problem) => {
+                if let Some(loss) = problem.own_data_loss() {
+                    self.site.note_data_loss(&self.link.peer, loss).await;
+                }
+                Some(problem)
+            }
         }
-        false
     }
 
-    fn record_session_end(&self, ended: &SessionEnd) {
+    fn record_end(&self, problem: Option<&LinkProblem>) {
         let link = self.link;
-        let problem = match ended {
-            SessionEnd::Stopped => None,
-            SessionEnd::NotLeader(_) => Some(LinkProblem::NoLeader),
-            SessionEnd::Problem { problem, .. } => Some(problem.clone()),
-        };
-        tracing::debug!(to = %link.peer, ?ended, "link session ended");
-        match &problem {
+        link.offers.forget_report();
+        match problem {
             Some(problem) => link.log.record_failure(&link.peer, problem),
             None => link.log.stepped_down(),
         }
         link.status_watch.outgoing.send_modify(|status| {
             status.connected = false;
             status.in_flight = 0;
-            status.problem = shown_problem(status.problem.take(), problem);
+            status.problem = shown_problem(status.problem.take(), problem.cloned());
         });
     }
 }
 
-/// Waits until a leader other than `node` says that its Region is waiting.
-async fn other_than(node: NodeId, waiting_leader: &mut watch::Receiver<NodeId>) -> NodeId {
+/// Calls one node. If a new connection proves quicker than the handshake, that starts over once.
+async fn call_node<'a>(
+    site: &'a LinkContext,
+    link: &'a Link,
+    peer: PeerNode,
+    term: u64,
+) -> (NodeId, Result<SenderSession<'a>, SessionEnd>) {
+    let connected = tokio::select! {
+        biased;
+        begun = handshake(site, link, &peer, term) => return (peer.name.node, begun),
+        connected = redial::new_connection(site, &peer) => connected,
+    };
+    // Requests would hang on the old connections too.
+    link.forget_connections();
+    (peer.name.node, handshake(site, link, &connected, term).await)
+}
+
+async fn handshake<'a>(
+    site: &'a LinkContext,
+    link: &'a Link,
+    peer: &PeerNode,
+    term: u64,
+) -> Result<SenderSession<'a>, SessionEnd> {
+    let attempt = SenderSession::begin(site, link, peer, term);
+    let begun = tokio::time::timeout(site.timing.connect, attempt).await;
+    begun.unwrap_or_else(|_| Err(LinkProblem::Silent.into()))
+}
+
+/// Returns true if the other Region has ended the pause by showing that it runs.
+async fn pause_unless_woken(site: &LinkContext, link: &Link, pause: Duration) -> bool {
+    // Two Regions that wake each other must not do so in a busy loop.
+    let woken = async {
+        tokio::time::sleep(site.timing.backoff_min).await;
+        link.wakeup.notified().await;
+    };
+    tokio::time::timeout(pause, woken).await.is_ok()
+}
+
+/// Waits until a node other than `node` calls as the other Region's leader.
+async fn other_than(node: NodeId, mut new_leader: watch::Receiver<NodeId>) -> NodeId {
     loop {
-        waiting_leader.changed().await.expect("the link outlives its task");
-        let leader = *waiting_leader.borrow_and_update();
+        new_leader.changed().await.expect("the link outlives its task");
+        let leader = *new_leader.borrow_and_update();
         if leader != node {
             return leader;
         }
     }
 }
 
-/// Returns the problem for the status. After a refusal by the leader, the next attempt reaches a
-/// follower, whose response must not hide the cause.
+/// Returns the problem that explains best why no node accepts a session. Followers only say that
+/// they don't lead, and a node that is down says nothing.
+fn most_telling<'a>(problems: impl Iterator<Item = &'a LinkProblem>) -> Option<&'a LinkProblem> {
+    problems.max_by_key(|problem| {
+        let has_answered = !matches!(problem, LinkProblem::Disconnected | LinkProblem::Silent);
+        (problem.needs_operator(), has_answered, **problem != LinkProblem::NoLeader)
+    })
+}
+
+/// Returns the problem for the status. After a refusal by the leader, a follower may be the first
+/// to respond, and must not hide the cause.
 fn shown_problem(former: Option<LinkProblem>, new: Option<LinkProblem>) -> Option<LinkProblem> {
     match (former, new) {
         (Some(former), Some(LinkProblem::NoLeader)) if former.needs_operator() => Some(former),
         (_, new) => new,
     }
 }
-
-/// Number of leader hints that are followed without a pause. Nodes that name each other as the
-/// leader would otherwise cause a busy loop.
-pub(crate) const HINTS_WITHOUT_PAUSE_MAX: u32 = 3;
 
 #[cfg(test)]
 mod tests {
@@ -204,5 +279,7 @@ mod tests {
         ] {
             assert_eq!(shown_problem(Some(former), Some(new)), Some(expected));
         }
+        assert_eq!(most_telling([NotAdmitted, NoLeader, Disconnected].iter()), Some(&NotAdmitted));
+        assert_eq!(most_telling([NoLeader, Disconnected].iter()), Some(&NoLeader));
     }
 }

@@ -1,9 +1,8 @@
 //! One session of the sending leader: sends the rows of the outbox in order and within a window,
 //! and receives acknowledgements.
 //!
-//! A row is converted to an envelope only when it is sent, and the envelope is not kept. So the
-//! window bounds the memory of a session, and key material is in clear only between opening and
-//! resealing it.
+//! Whatever is waiting goes into one envelope, so a busy link needs fewer signatures and fewer log
+//! entries per message than an idle one.
 //!
 //! Always true: rows are sent in order, starting after the last message that the other Region has
 //! applied. There are no gaps, except before the first page of a resync.
@@ -17,14 +16,12 @@ use bytes::Bytes;
 use futures::StreamExt;
 use meridian_crypto::RegionVerifier;
 use meridian_crypto::random::random_bytes;
-use meridian_crypto::transport::possession;
-use meridian_model::{KeyId, Timestamp};
+use meridian_model::{KeyId, NodeId, Timestamp};
 use meridian_pki::RefusedCertificate;
 use meridian_pki::RegionIdentity;
 use meridian_state::records::groups::Introduction;
-use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::Message;
-use meridian_state::{Command, Op, OutboxRow, RegionState};
+use meridian_state::{Command, Op, RegionState};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
@@ -37,64 +34,33 @@ use crate::link::context::{Credentials, Link, LinkContext};
 use crate::link::dialer::{LinkClient, PeerNode};
 use crate::link::introductions::Introduced;
 use crate::link::status::LinkProblem;
-use crate::local::{ProposeError, ResealError};
+use crate::local::ProposeError;
 use crate::send::handshake::{
     check_cursor, check_group, check_last_applied, check_welcome, refusal, welcome_in,
 };
+use crate::send::packing::{Packer, PeerVersions};
 use crate::send::session_end::SessionEnd;
 use crate::send::set_lag::{self, key_of};
 use crate::wire::link_frame::Body;
-use crate::wire::{self, LinkFrame, Reason, SESSION_ID_LEN, decode_leader};
+use crate::wire::{
+    self, ENVELOPE_MESSAGES_MAX, FRAME_BYTES_MIN, LinkFrame, SESSION_ID_LEN, WINDOW_BYTES,
+    decode_leader,
+};
 
-/// Runs one session with `node`.
-pub(crate) async fn run(
-    site: &LinkContext,
-    link: &Link,
-    peer: &PeerNode,
-    term: u64,
-    stop: &CancellationToken,
-) -> SessionEnd {
-    let node = &peer.name;
-    let begun = tokio::select! {
-        () = stop.cancelled() => return SessionEnd::Stopped,
-        begun = tokio::time::timeout(
-            site.timing.connect,
-            SenderSession::begin(site, link, peer, term),
-        ) => begun,
-    };
-    let mut session = match begun {
-        Ok(Ok(session)) => session,
-        Ok(Err(ended)) => return ended,
-        Err(_) => return LinkProblem::Silent.into(),
-    };
-    link.leader_hint.set(Some(node.node));
-    link.log.record_connected(&link.peer);
-    link.outgoing.sessions.inc();
-    let last_acked = session.last_acked;
-    link.status_watch.outgoing.send_modify(|status| {
-        status.connected = true;
-        status.peer_leader = Some(node.node);
-        status.last_acked = last_acked;
-        status.sessions += 1;
-        status.problem = None;
-    });
-    match session.serve(stop).await {
-        SessionEnd::Problem { problem, .. } => SessionEnd::Problem { problem, was_connected: true },
-        ended => ended,
-    }
-}
-
-/// An envelope that was sent and is not yet acknowledged.
+/// A message that was sent and is not yet acknowledged.
 struct InFlight {
     sequence: u64,
-    /// Size on the wire in bytes.
+    /// The part of the window that its acknowledgement frees. Only an envelope's last message has
+    /// one.
     size: usize,
     committed_at: Timestamp,
     /// The KMS key that the message refers to, if any.
     key_id: Option<KeyId>,
 }
 
-struct SenderSession<'a> {
+pub(super) struct SenderSession<'a> {
+    /// The leader of the other Region.
+    pub(super) node: NodeId,
     site: &'a LinkContext,
     link: &'a Link,
     route: Route,
@@ -111,11 +77,10 @@ struct SenderSession<'a> {
     theirs: Introduced,
     /// The last introduction in a heartbeat, and the members in it.
     introduced: Option<(Introduction, BTreeMap<u64, String>)>,
-    /// Envelopes that are not yet acknowledged, oldest first.
+    /// Messages that are not yet acknowledged, oldest first.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
-    /// The newest message format that the other Region reads.
-    peer_reads: u32,
+    peer: PeerVersions,
     last_sent: u64,
     last_acked: u64,
     /// Time at which acknowledged rows are removed from the outbox, unless there are
@@ -129,7 +94,7 @@ struct SenderSession<'a> {
 
 impl<'a> SenderSession<'a> {
     /// Connects and performs the handshake.
-    async fn begin(
+    pub(super) async fn begin(
         site: &'a LinkContext,
         link: &'a Link,
         peer: &PeerNode,
@@ -146,7 +111,7 @@ impl<'a> SenderSession<'a> {
         let route = site.route_to(&node.region);
         let Credentials { identity, authority } = site.credentials();
         let identity = identity.ok_or(LinkProblem::CannotOpenMaterial)?;
-        let (out, receive) = mpsc::channel(WINDOW_ENVELOPES + CONTROL_FRAMES_MAX);
+        let (out, receive) = mpsc::channel(WINDOW_BYTES / FRAME_BYTES_MIN + CONTROL_FRAMES_MAX);
         let hello = LinkFrame::new(wire::Hello {
             version_min: wire::VERSION_MIN,
             version_max: wire::VERSION_MAX,
@@ -176,7 +141,9 @@ impl<'a> SenderSession<'a> {
         let theirs = check_group(site, link, welcome.introduction.as_ref()).await?;
         check_cursor(site, &route, welcome.last_applied).await?;
         check_last_applied(&site.local.state(), &route, &welcome)?;
+        link.offers.note_report(&welcome.decision_basis);
         Ok(Self {
+            node: node.node,
             site,
             link,
             route,
@@ -191,7 +158,10 @@ impl<'a> SenderSession<'a> {
             introduced: None,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
-            peer_reads: welcome.message_format,
+            peer: PeerVersions {
+                protocol: welcome.version,
+                message_format: welcome.message_format,
+            },
             last_sent: welcome.last_applied,
             last_acked: welcome.last_applied,
             acknowledge_at: tokio::time::Instant::now(),
@@ -201,7 +171,9 @@ impl<'a> SenderSession<'a> {
         })
     }
 
-    async fn serve(&mut self, stop: &CancellationToken) -> SessionEnd {
+    /// Sends the outbox until the session ends.
+    pub(super) async fn serve(mut self, stop: &CancellationToken) -> SessionEnd {
+        self.record_connected();
         let timing = &self.site.timing;
         let mut applied = self.site.local.applied();
         let mut heartbeat = tokio::time::interval(timing.heartbeat);
@@ -245,155 +217,97 @@ impl<'a> SenderSession<'a> {
         }
     }
 
+    fn record_connected(&self) {
+        let link = self.link;
+        link.leader_hint.set(Some(self.node));
+        link.log.record_connected(&link.peer);
+        link.outgoing.sessions.inc();
+        link.status_watch.outgoing.send_modify(|status| {
+            status.connected = true;
+            status.peer_leader = Some(self.node);
+            status.last_acked = self.last_acked;
+            status.sessions += 1;
+            status.problem = None;
+        });
+    }
+
     /// Sends waiting rows until the window is full.
     fn send_waiting(&mut self) -> Result<(), SessionEnd> {
-        let has_room =
-            |in_flight: usize, bytes: usize| in_flight < WINDOW_ENVELOPES && bytes < WINDOW_BYTES;
-        if !has_room(self.in_flight.len(), self.in_flight_bytes) {
-            return Ok(());
-        }
         let state = self.site.local.state();
         // After the state was read: an admission makes these rows those for another group.
         self.site.check_same_group(&self.route.to, &self.theirs)?;
-        for row in state.sendable_after(&self.route.to, self.last_sent) {
-            if !has_room(self.in_flight.len(), self.in_flight_bytes) {
-                break;
-            }
-            // Only the first page of a resync may follow a gap: the messages before it were
-            // trimmed.
-            let is_next = row.sequence == self.last_sent + 1
-                || matches!(row.message, Message::Resync { page: 0 });
-            if !is_next {
-                let applied = self.last_sent;
-                let oldest = row.sequence;
-                return Err(LinkProblem::PeerLostState { applied, oldest }.into());
-            }
-            // Holding a message back for an older Region would hold up the revocations behind it.
-            let is_too_new = u32::from(row.message.format()) > self.peer_reads;
-            let substitute = state
-                .revocation_instead_of(&row.message)
-                .or_else(|| is_too_new.then_some(Message::NOTHING))
-                .map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
-            let row = substitute.as_ref().unwrap_or(row);
-            let proven = self.with_proof(&state, row);
-            let row = proven.as_ref().unwrap_or(row);
-            let envelope = match self.envelope(&state, row) {
-                // The session ends only after the envelopes in flight are acknowledged: they do not
-                // need the material that cannot be opened.
-                Err(SessionEnd::Problem { problem: LinkProblem::CannotOpenMaterial, .. })
-                    if !self.in_flight.is_empty() =>
-                {
-                    break;
-                }
-                envelope => envelope?,
-            };
-            let frame = LinkFrame::new(envelope);
-            let size = frame.encoded_len();
+        while self.in_flight_bytes < WINDOW_BYTES {
+            let (mut messages, entries) = self.pack_next(&state)?;
+            let mut entries = entries.into_iter();
+            let Some(first) = entries.next() else { break };
+            let signer = &self.identity.signer;
+            let sequence = messages[0].sequence;
+            let envelope =
+                envelope::signed_envelope(signer, &self.route, sequence, first, entries.collect());
+            let frame = LinkFrame::new(envelope.map_err(|_| LinkProblem::NoRandomness)?);
+            let last = messages.last_mut().expect("there is one for each entry");
+            last.size = frame.weight();
             self.out.try_send(frame).map_err(|_| LinkProblem::Disconnected)?;
-            let sequence = row.sequence;
-            let committed_at = row.committed_at;
-            let key_id = key_of(&row.message);
-            self.in_flight.push_back(InFlight { sequence, size, committed_at, key_id });
-            self.in_flight_bytes += size;
-            self.last_sent = row.sequence;
-            self.link.outgoing.sent.inc();
+            self.in_flight_bytes += last.size;
+            self.last_sent = last.sequence;
+            self.link.outgoing.sent.inc_by(messages.len() as u64);
+            self.in_flight.extend(messages);
         }
         self.update_status();
         Ok(())
     }
 
-    /// Returns a request to rejoin a set, with the proof that this Region has the key material.
-    fn with_proof(&self, state: &RegionState, row: &OutboxRow) -> Option<OutboxRow> {
-        let Message::Rejoin { reference, .. } = row.message else { return None };
-        let material =
-            self.site.resealer.open(state, &envelope::material_binding(&reference)).ok()?;
-        let context = envelope::proof_context(&self.route, row.sequence);
-        let proof = possession::prove(&material, &context).to_vec();
-        Some(OutboxRow { message: Message::Rejoin { reference, proof }, ..row.clone() })
-    }
-
-    /// Returns the signed envelope of `row`, with its material sealed to the newest transport key.
-    fn envelope(&self, state: &RegionState, row: &OutboxRow) -> Result<wire::Envelope, SessionEnd> {
-        let sealed = match &row.message {
-            Message::TransferMaterial(reference) => {
-                // The material may have been deleted with its key after this row was written. Then
-                // the message is sent without material and has no effect.
-                let is_here = state.material(reference.key_id, reference.material_id).is_some();
-                if is_here {
-                    Some(self.sealed_material(state, row.sequence, reference)?)
-                } else {
-                    None
-                }
+    /// Returns the waiting messages that fit into one envelope, and their entries.
+    fn pack_next(
+        &self,
+        state: &RegionState,
+    ) -> Result<(Vec<InFlight>, Vec<wire::Entry>), LinkProblem> {
+        let Self { site, link, route, offered, peer, .. } = self;
+        let packer = Packer { site, link, state, route, offered, peer: *peer };
+        let messages_max = if peer.has_batches() { ENVELOPE_MESSAGES_MAX } else { 1 };
+        let mut messages = Vec::new();
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        // The rows of an outbox are consecutive, so only the first one can follow a gap.
+        for row in state.sendable_after(&route.to, self.last_sent).take(messages_max) {
+            // Only the first page of a resync may do that: the messages before it were trimmed.
+            let is_next = !entries.is_empty()
+                || row.sequence == self.last_sent + 1
+                || matches!(row.message, Message::Resync { page: 0 });
+            if !is_next {
+                let applied = self.last_sent;
+                return Err(LinkProblem::PeerLostState { applied, oldest: row.sequence });
             }
-            Message::Identity(message) => match message.as_ref() {
-                // The same applies to a secret that was deleted.
-                IdentityMessage::Secret(reference)
-                    if state.identities().sealed_secret(reference).is_some() =>
-                {
-                    Some(self.sealed_secret(state, row.sequence, reference)?)
-                }
-                _ => None,
-            },
-            _ => None,
-        };
-        envelope::signed_envelope(&self.identity.signer, &self.route, row, sealed)
-            .map_err(|_| LinkProblem::NoRandomness.into())
-    }
-
-    fn sealed_material(
-        &self,
-        state: &RegionState,
-        sequence: u64,
-        reference: &meridian_state::records::messages::MaterialReference,
-    ) -> Result<wire::SealedMaterial, SessionEnd> {
-        if !self.offered.is_usable(Instant::now()) {
-            // End this session: the next one gets a new transport key.
-            return Err(LinkProblem::Refused(Reason::TransportKey).into());
+            let is_link_idle = entries.is_empty() && self.in_flight.is_empty();
+            let entry = match packer.entry(row) {
+                // The session ends only after the earlier messages are acknowledged: they do not
+                // need the material that cannot be opened.
+                Err(LinkProblem::CannotOpenMaterial) if !is_link_idle => break,
+                entry => entry?,
+            };
+            bytes += entry.encoded_len();
+            entries.push(entry);
+            messages.push(InFlight {
+                sequence: row.sequence,
+                size: 0,
+                committed_at: row.committed_at,
+                key_id: key_of(&row.message),
+            });
+            if bytes >= ENVELOPE_BYTES {
+                break;
+            }
         }
-        let binding = envelope::material_binding(reference);
-        let material = self.site.resealer.open(state, &binding).map_err(|error: ResealError| {
-            tracing::warn!(key_id = %reference.key_id, %error, "key material cannot be sent");
-            LinkProblem::CannotOpenMaterial
-        })?;
-        let binding = envelope::transport_binding(&self.route, reference, sequence);
-        self.offered.seal(&binding, &material).map_err(|error| {
-            tracing::warn!(to = %self.route.to, %error, "key material cannot be sealed");
-            LinkProblem::PeerProtocol("the transport key cannot be used").into()
-        })
-    }
-
-    fn sealed_secret(
-        &self,
-        state: &RegionState,
-        sequence: u64,
-        reference: &SecretReference,
-    ) -> Result<wire::SealedMaterial, SessionEnd> {
-        if !self.offered.is_usable(Instant::now()) {
-            // End this session: the next one gets a new transport key.
-            return Err(LinkProblem::Refused(Reason::TransportKey).into());
-        }
-        let secret =
-            self.site.resealer.open_secret(state, reference).map_err(|error: ResealError| {
-                tracing::warn!(
-                    place = ?reference.secret_binding(), %error,
-                    "the secret of an identity cannot be sent"
-                );
-                LinkProblem::CannotOpenMaterial
-            })?;
-        let binding = envelope::secret_binding(&self.route, reference, sequence);
-        self.offered.seal_secret(&binding, &secret).map_err(|error| {
-            tracing::warn!(
-                to = %self.route.to, %error,
-                "the secret of an identity cannot be sealed"
-            );
-            LinkProblem::PeerProtocol("the transport key cannot be used").into()
-        })
+        Ok((messages, entries))
     }
 
     fn receive_frame(&mut self, frame: Option<LinkFrame>) -> Result<(), SessionEnd> {
         match frame.ok_or(LinkProblem::Disconnected)?.body {
-            Some(Body::Ack(ack)) => self.receive_ack(ack.last_applied),
+            Some(Body::Ack(ack)) => {
+                self.link.offers.note_report(&ack.decision_basis);
+                self.receive_ack(ack.last_applied)
+            }
             Some(Body::HeartbeatAck(ack)) => {
+                self.link.offers.note_report(&ack.decision_basis);
                 if ack.number == self.heartbeats {
                     self.record_round_trip(self.heartbeat_sent_at.elapsed());
                 }
@@ -546,10 +460,8 @@ fn disconnected(status: tonic::Status) -> SessionEnd {
         .into()
 }
 
-/// Maximum number of envelopes in flight.
-pub(crate) const WINDOW_ENVELOPES: usize = 256;
-/// Maximum number of bytes in flight. The last envelope may exceed it.
-const WINDOW_BYTES: usize = 1024 * 1024;
+/// An envelope of this size takes no further message. Its last one is at most as large again.
+const ENVELOPE_BYTES: usize = 256 << 10;
 /// Number of acknowledged messages that are removed from the outbox without waiting for more.
 const ACKNOWLEDGE_AT_ONCE: u64 = 64;
 /// Pause after an attempt to remove acknowledged messages from the outbox has failed.

@@ -9,14 +9,14 @@ use crate::link::status::LinkProblem;
 pub(crate) enum SessionEnd {
     /// The contacted node does not lead its Region. Contains the leader, if known.
     NotLeader(Option<NodeId>),
-    /// See [`LinkProblem`]. `was_connected` is true if the handshake had succeeded.
-    Problem { problem: LinkProblem, was_connected: bool },
+    /// See [`LinkProblem`].
+    Problem(LinkProblem),
     /// This node no longer leads its Region, or the link was stopped.
     Stopped,
 }
 
 impl From<LinkProblem> for SessionEnd {
     fn from(problem: LinkProblem) -> Self {
-        Self::Problem { problem, was_connected: false }
+        Self::Problem(problem)
     }
 }

@@ -4,11 +4,14 @@
 use std::time::{Duration, Instant};
 
 use meridian_model::Region;
+use meridian_replication::wire::{Envelope, LinkFrame, WINDOW_BYTES};
 use meridian_replication::{LinkProblem, TransportKeyLimits};
-use meridian_state::RegionState;
+use meridian_state::records::command::ReserveReplica;
 use meridian_state::records::groups::DataLoss;
+use meridian_state::{Op, RegionState};
+use prost::Message as _;
 
-use crate::regions::{Cluster, Plan, RegionOfNodes, WAIT_MAX, region};
+use crate::regions::{Cluster, Plan, RegionOfNodes, WAIT_MAX, region, reserve};
 use crate::relay::Relay;
 
 const EAST: &str = "us-east-1";
@@ -86,8 +89,8 @@ async fn nothing_on_the_wire_or_in_a_row_holds_the_material() {
         haystack.windows(needle.len()).any(|window| window == needle)
     };
     let frames = relay.seen();
-    // Hello, Welcome, two envelopes, an Ack, heartbeats
-    assert!(frames.len() >= 6, "{}", frames.len());
+    // Hello, Welcome, an envelope, an Ack, heartbeats
+    assert!(frames.len() >= 5, "{}", frames.len());
     assert!(frames.iter().any(|frame| holds(frame, EAST.as_bytes())), "the search itself works");
     for part in bytes.chunks(8) {
         assert!(!frames.iter().any(|frame| holds(frame, part)));
@@ -156,24 +159,26 @@ async fn what_is_in_flight_is_bounded_while_the_other_region_does_not_commit() {
     relay.set_target(&west.nodes[0].name, west.nodes[0].address);
     until_connected(east, WEST, true).await;
     west.log.held.send_replace(true);
-    let keys: Vec<_> = (0..300).map(|_| east.create_key().0).collect();
+    let keys: Vec<_> = (0..100).map(|_| east.create_key().0).collect();
     for key_id in &keys {
-        east.reserve(*key_id, WEST);
+        let Op::ReserveReplica(small) = reserve(*key_id, WEST) else { unreachable!() };
+        let large = ReserveReplica { description: "x".repeat(WINDOW_BYTES / 75), ..small };
+        east.log.commit(Op::ReserveReplica(large)).expect("reserved");
     }
-    let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
-    let full = status.wait_for(|status| status.in_flight == 256);
-    tokio::time::timeout(WAIT_MAX, full).await.expect("in time").expect("the link exists");
+    let bytes = |envelopes: &[Envelope]| -> usize {
+        envelopes.iter().map(|envelope| LinkFrame::new(envelope.clone()).encoded_len()).sum()
+    };
     let mut envelopes = relay.envelopes();
-    let all = envelopes.wait_for(|envelopes| envelopes.len() >= 256);
-    assert_eq!(
-        tokio::time::timeout(WAIT_MAX, all)
-            .await
-            .expect("in time")
-            .expect("the relay exists")
-            .len(),
-        256
-    );
-    assert_eq!(east.replicator().status()[0].outbox, 600);
+    let full = envelopes.wait_for(|envelopes| bytes(envelopes) >= WINDOW_BYTES);
+    drop(tokio::time::timeout(WAIT_MAX, full).await.expect("in time").expect("the relay exists"));
+    // The sender has seen all rows by the time it has sent two more heartbeats.
+    let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
+    for _ in 0..2 {
+        let before = status.borrow().round_trip;
+        drop(status.wait_for(|status| status.round_trip != before).await.expect("linked"));
+    }
+    let link = &east.replicator().status()[0];
+    assert!(link.outgoing.in_flight < 160 && link.outbox == 200, "{link:?}");
 
     west.log.held.send_replace(false);
     for key_id in &keys {
@@ -182,11 +187,62 @@ async fn what_is_in_flight_is_bounded_while_the_other_region_does_not_commit() {
     west.until_delivered(EAST).await;
     east.until_delivered(WEST).await;
     // A replica, its material and the membership per key, each sent once.
-    let numbers: Vec<u64> =
-        relay.envelopes().borrow().iter().map(|envelope| envelope.sequence).collect();
-    assert_eq!(numbers, (1..=900).collect::<Vec<_>>());
+    let sent = relay.envelopes().borrow().clone();
+    let numbers =
+        sent.iter().flat_map(|envelope| (envelope.sequence..).take(envelope.entries().count()));
+    assert!(numbers.eq(1..=300));
     cluster.shutdown().await;
     server.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_that_have_waited_share_one_log_entry() {
+    let cluster = Plan::of(&[(EAST, 1), (WEST, 1)]).start().await;
+    let east = cluster.region(EAST);
+    cluster.gate.cut_both_ways(EAST, WEST);
+    until_connected(east, WEST, false).await;
+    let keys: Vec<_> = (0..200).map(|_| east.create_key().0).collect();
+    for key_id in &keys {
+        east.reserve(*key_id, WEST);
+    }
+    cluster.gate.heal();
+    let west = cluster.region(WEST);
+    west.until_enabled(keys[199]).await;
+    let sizes: Vec<_> = west.log.arrivals().iter().map(Vec::len).take(2).collect();
+    assert_eq!(sizes, [256, 144]);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_hang_do_not_delay_the_search_for_the_leader() {
+    let mut plan = Plan::of(&[(EAST, 1), (WEST, 3)]);
+    plan.timing.connect = 2 * WAIT_MAX;
+    let cluster = plan.start().await;
+    let east = cluster.region(EAST);
+    let west = cluster.region(WEST);
+    until_connected(east, WEST, true).await;
+    *cluster.gate.hanging.lock() = west.nodes[..2].iter().map(|node| node.name.clone()).collect();
+    west.set_leader(3, 2);
+    replicate(&cluster, 1).await;
+    cluster.gate.hanging.lock().clear();
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_returns_without_waiting_for_a_handshake_that_the_outage_has_swallowed() {
+    let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
+    plan.timing.connect = 2 * WAIT_MAX;
+    let cluster = plan.start().await;
+    let east = cluster.region(EAST);
+    until_connected(east, WEST, true).await;
+    cluster.gate.cut_both_ways(EAST, WEST);
+    until_connected(east, WEST, false).await;
+    // By then, a Hello is among the dropped frames.
+    let mut dropped = cluster.gate.dropped.subscribe();
+    drop(dropped.wait_for(|dropped| *dropped > 10).await.expect("the gate exists"));
+    cluster.gate.heal();
+    replicate(&cluster, 1).await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -35,6 +35,20 @@ impl RelayedCluster {
         Self { cluster, relay, server }
     }
 
+    /// Makes `WEST` look like version 0.4.0, which takes one message per envelope.
+    pub(crate) async fn use_protocol_version_2(&self) {
+        let east = self.cluster.region(EAST);
+        until_connected(east, WEST, true).await;
+        self.relay.tamper_answers(|frame| {
+            if let Some(Body::Welcome(welcome)) = frame.body.as_mut() {
+                welcome.version = 2;
+            }
+        });
+        self.cluster.gate.cut_both_ways(EAST, WEST);
+        until_connected(east, WEST, false).await;
+        self.cluster.gate.heal();
+    }
+
     pub(crate) fn impostor(&self, to: &'static str) -> Impostor {
         let node = &self.cluster.region(to).nodes[0];
         Impostor::new(&self.cluster.ca, EAST, to, (&node.name, node.address))
@@ -61,6 +75,7 @@ async fn refused_then_delivered(
     tamper: fn(Vec<Envelope>) -> Vec<Envelope>,
 ) {
     let middle = RelayedCluster::start().await;
+    middle.use_protocol_version_2().await;
     let mut held = Vec::new();
     let mut is_done = false;
     middle.relay.tamper(move |envelope| {
@@ -131,6 +146,24 @@ async fn envelopes_out_of_order_or_missing_are_refused_and_sent_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_change_to_a_later_message_in_an_envelope_is_refused() {
+    let middle = RelayedCluster::start().await;
+    let mut is_first = true;
+    middle.relay.tamper(move |mut envelope| {
+        if std::mem::take(&mut is_first) {
+            envelope.further[0].sealed.take().expect("the material comes second");
+        }
+        vec![envelope]
+    });
+    let east = middle.cluster.region(EAST);
+    let (key_id, _) = east.create_key();
+    east.reserve(key_id, WEST);
+    middle.cluster.region(WEST).until_enabled(key_id).await;
+    assert_eq!(middle.refused(WEST, &[Reason::Signature]), 1);
+    middle.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn repeated_envelopes_are_acknowledged_and_change_nothing() {
     let middle = RelayedCluster::start().await;
     middle.relay.tamper(|envelope| vec![envelope.clone(), envelope.clone(), envelope]);
@@ -143,7 +176,7 @@ async fn repeated_envelopes_are_acknowledged_and_change_nothing() {
     east.until_delivered(WEST).await;
     let status = west.replicator().status();
     let from_east = status.iter().find(|link| link.peer == region(EAST)).expect("linked");
-    assert!(from_east.incoming.duplicates >= 4, "{from_east:?}");
+    assert!(from_east.incoming.duplicates >= 2, "{from_east:?}");
     assert!(from_east.incoming.refused.is_empty(), "{from_east:?}");
 
     // The link from the third Region stores something too, once it connects.

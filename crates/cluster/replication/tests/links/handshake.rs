@@ -30,7 +30,7 @@ async fn a_hello_with_one_mistake_is_refused_for_that_mistake() {
     let of_another_region = cluster.ca.issue_region(&region("eu-west-1")).expect("valid");
     let of_a_node = cluster.ca.issue_node(&impostor.node, &[], &[]).expect("valid");
     let mistakes: [(Reason, Hello); 10] = [
-        (Reason::Version, Hello { version_min: 3, version_max: 4, ..impostor.hello() }),
+        (Reason::Version, Hello { version_min: 4, version_max: 5, ..impostor.hello() }),
         (Reason::Version, Hello { version_min: 0, version_max: 0, ..impostor.hello() }),
         (Reason::Cluster, Hello { cluster_id: "another".into(), ..impostor.hello() }),
         (Reason::Route, Hello { from: "eu-west-1".into(), ..impostor.hello() }),
@@ -57,8 +57,10 @@ async fn a_hello_with_one_mistake_is_refused_for_that_mistake() {
         let mut session = impostor.open(LinkFrame::new(hello.clone())).await.expect("connected");
         assert_eq!(session.refusal().await, Some(reason), "{hello:?}");
     }
-    let mut session =
-        impostor.open(LinkFrame::new(Ack { last_applied: 1 })).await.expect("connected");
+    let mut session = impostor
+        .open(LinkFrame::new(Ack { last_applied: 1, ..Ack::default() }))
+        .await
+        .expect("connected");
     assert_eq!(session.refusal().await, Some(Reason::Protocol));
     let (mut session, ..) = impostor.welcome().await;
     session.send(LinkFrame::new(impostor.hello())).await;

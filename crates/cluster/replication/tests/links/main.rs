@@ -11,6 +11,7 @@ mod delivery;
 mod forgery;
 mod handshake;
 mod lag;
+mod offers;
 mod peers;
 mod questions;
 mod real_groups;

@@ -24,7 +24,7 @@ use meridian_replication::{
     AskHandler, CannotAnswer, LinkMetrics, LinkTiming, LocalRegion, MaterialResealer, NotCurrent,
     PeerAddress, ProposeError, Replicator, ReplicatorConfig, ResealError,
 };
-use meridian_state::records::command::{CreateKey, NewMaterial, ReserveReplica};
+use meridian_state::records::command::{Arrival, CreateKey, NewMaterial, ReserveReplica};
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::identities::SessionKeyRecord;
 use meridian_state::records::identity_messages::SecretReference;
@@ -71,6 +71,8 @@ pub(crate) struct RegionLog {
     /// Lock that commits proposals in the order in which they were made.
     order: tokio::sync::Mutex<()>,
     met: Mutex<Option<GroupId>>,
+    /// The messages of each entry that has any.
+    arrivals: Mutex<Vec<Vec<Arrival>>>,
 }
 
 impl RegionLog {
@@ -84,7 +86,12 @@ impl RegionLog {
             commit_takes: Mutex::new(Duration::ZERO),
             order: tokio::sync::Mutex::default(),
             met: Mutex::default(),
+            arrivals: Mutex::default(),
         })
+    }
+
+    pub(crate) fn arrivals(&self) -> Vec<Vec<Arrival>> {
+        self.arrivals.lock().clone()
     }
 
     pub(crate) fn state(&self) -> Arc<RegionState> {
@@ -97,6 +104,9 @@ impl RegionLog {
 
     fn apply(&self, command: &Command) -> Outcome {
         let command = Command::decode(&command.encode()).expect("encoded by this build");
+        if let Op::ApplyMessagesOf(_, arrivals) = &command.op {
+            self.arrivals.lock().push(arrivals.clone());
+        }
         let mut state = self.state.lock();
         let mut next = RegionState::clone(&state);
         let applied = apply(&mut next, &command);
@@ -317,6 +327,10 @@ pub(crate) fn reserve(key_id: KeyId, to: &str) -> Op {
 struct Echo(Region);
 
 impl AskHandler for Echo {
+    fn accepts_offer(&self, _: &Region, request: &[u8], _: usize) -> bool {
+        request == b"allowed"
+    }
+
     fn answer<'a>(
         &'a self,
         from: &'a Region,
@@ -336,6 +350,9 @@ impl AskHandler for Echo {
 pub(crate) struct Gate {
     pub(crate) cut: Mutex<Vec<(Region, Region)>>,
     pub(crate) one_way: Mutex<Duration>,
+    /// Nothing reaches these nodes, and their callers get no error.
+    pub(crate) hanging: Mutex<Vec<NodeName>>,
+    pub(crate) dropped: watch::Sender<usize>,
 }
 
 impl Gate {
@@ -352,12 +369,19 @@ impl Gate {
 #[async_trait]
 impl FaultGate for Gate {
     async fn pass(&self, from: &NodeName, to: &NodeName) -> Result<(), MessageDropped> {
+        if self.hanging.lock().contains(to) {
+            std::future::pending::<()>().await;
+        }
         let one_way = *self.one_way.lock();
         if !one_way.is_zero() {
             tokio::time::sleep(one_way).await;
         }
         let is_cut = |ends: &(Region, Region)| ends.0 == from.region && ends.1 == to.region;
-        if self.cut.lock().iter().any(is_cut) { Err(MessageDropped) } else { Ok(()) }
+        if self.cut.lock().iter().any(is_cut) {
+            self.dropped.send_modify(|dropped| *dropped += 1);
+            return Err(MessageDropped);
+        }
+        Ok(())
     }
 }
 

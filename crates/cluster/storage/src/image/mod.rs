@@ -3,7 +3,7 @@
 //! It only saves replaying the log at start, and only small states have one ([`ROWS_MAX`]).
 //!
 //! Each row has a checksum. The number of rows and the sum of their checksums are stored with the
-//! position, in the same batch, so that loading the image detects a lost, duplicate or damaged row.
+//! position, after all rows, so that loading the image detects a lost, duplicate or damaged row.
 //! Any inconsistency is an error; the caller then discards the image and rebuilds it from snapshot
 //! and log. Rows have less than 64 KiB, below the size at which sled stores a value in a separate
 //! file.
@@ -12,19 +12,17 @@ pub(crate) mod store;
 pub(crate) mod writer;
 
 use std::any::Any;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::File;
-use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use meridian_model::{Partition, Region};
-use meridian_state::{DecodeError, RegionState, RowChange};
+use meridian_state::{DecodeError, RegionState};
 
 use crate::codec::{CodecError, Position};
-use crate::error::is_out_of_space;
 use crate::folder::data_dir::{private_file, sync_folder};
 use crate::read_ahead::read_ahead;
 
@@ -33,11 +31,8 @@ const FORMAT: u32 = 1;
 /// Maximum number of rows. A row loads four times as fast from a snapshot, so a larger state starts
 /// sooner from its snapshot and the log after it.
 pub(crate) const ROWS_MAX: usize = 5_000;
-/// Size of sled's page cache in bytes. It holds the pages that writes change. Nothing is read after
-/// the start.
-const CACHE: u64 = 64 * 1024 * 1024;
-/// Rows per batch when a whole state is written.
-const RESET_BATCH: usize = 1024;
+/// Size of sled's page cache in bytes. Each page is written or read once.
+const CACHE: u64 = 4 * 1024 * 1024;
 /// Key of the row that describes all others.
 const META: &[u8] = &[0];
 /// First byte of the keys of all rows of the state.
@@ -68,16 +63,6 @@ pub(crate) enum ImageError {
     Rows(#[from] DecodeError),
 }
 
-impl ImageError {
-    /// Returns whether the disk or a quota is full.
-    pub(crate) fn is_out_of_space(&self) -> bool {
-        matches!(
-            self,
-            Self::Io(error) | Self::Sled(sled::Error::Io(error)) if is_out_of_space(error)
-        )
-    }
-}
-
 /// The number of all rows and the sum of their checksums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Totals {
@@ -90,40 +75,6 @@ impl Totals {
         self.rows = self.rows.wrapping_add(1);
         self.sum = self.sum.wrapping_add(u64::from(checksum));
     }
-
-    fn remove(&mut self, checksum: u32) {
-        self.rows = self.rows.wrapping_sub(1);
-        self.sum = self.sum.wrapping_sub(u64::from(checksum));
-    }
-}
-
-/// The checksum of every row in the image, so that the totals can be updated without reading the
-/// former value of a changed row.
-///
-/// The map uses a hash of the row's key, which needs about 20 bytes per row instead of 100. If two
-/// keys have the same hash, the totals become wrong and the next start rebuilds the image.
-#[derive(Debug, Default)]
-struct Checksums {
-    known: HashMap<u64, u32>,
-    hasher: RandomState,
-    totals: Totals,
-}
-
-impl Checksums {
-    /// Sets the checksum of the row with `key`; `None` if the row was removed.
-    fn set(&mut self, key: &[u8], checksum: Option<u32>) {
-        let key = self.hasher.hash_one(key);
-        let former = match checksum {
-            Some(checksum) => {
-                self.totals.add(checksum);
-                self.known.insert(key, checksum)
-            }
-            None => self.known.remove(&key),
-        };
-        if let Some(former) = former {
-            self.totals.remove(former);
-        }
-    }
 }
 
 /// An open image.
@@ -131,7 +82,6 @@ impl Checksums {
 pub(crate) struct Image {
     db: sled::Db,
     folder: PathBuf,
-    checksums: Checksums,
 }
 
 impl Image {
@@ -142,12 +92,12 @@ impl Image {
         let config = sled::Config::new().path(folder).cache_capacity(CACHE).flush_every_ms(None);
         let db = catch_panics(|| config.open().map_err(ImageError::from))?;
         remove_if_there(&folder.join(MANIFEST))?;
-        Ok(Self { db, folder: folder.to_owned(), checksums: Checksums::default() })
+        Ok(Self { db, folder: folder.to_owned() })
     }
 
     /// Reads the whole image. Returns `None` if it is empty.
     pub(crate) fn load(
-        &mut self,
+        &self,
         region: &Region,
         partition: Partition,
     ) -> Result<Option<(RegionState, Position)>, ImageError> {
@@ -155,7 +105,7 @@ impl Image {
     }
 
     fn load_rows(
-        &mut self,
+        &self,
         region: &Region,
         partition: Partition,
     ) -> Result<Option<(RegionState, Position)>, ImageError> {
@@ -163,7 +113,7 @@ impl Image {
             return if self.db.is_empty() { Ok(None) } else { Err(ImageError::Incomplete) };
         };
         let (expected, position) = read_meta(&meta)?;
-        let mut found = Checksums::default();
+        let mut found = Totals::default();
         let mut failure = None;
         let rows = self.db.range([ROW].as_slice()..).map_while(|row| {
             let row = row
@@ -176,88 +126,52 @@ impl Image {
         if let Some(error) = failure {
             return Err(error);
         }
-        if found.totals != expected {
-            return Err(ImageError::Totals { expected: expected.rows, found: found.totals.rows });
+        if found != expected {
+            return Err(ImageError::Totals { expected: expected.rows, found: found.rows });
         }
-        self.checksums = found;
         Ok(Some((state?, position)))
     }
 
-    /// Returns whether the image has more than [`ROWS_MAX`] rows.
-    pub(crate) const fn is_too_large(&self) -> bool {
-        self.checksums.totals.rows > ROWS_MAX as u64
-    }
-
-    /// Writes changed rows and their position in the log atomically.
+    /// Writes a new image into `folder`, and closes it. An interruption leaves an image that is
+    /// recognized as incomplete.
     pub(crate) fn write(
-        &mut self,
-        changes: &[RowChange],
-        position: &Position,
-    ) -> Result<(), ImageError> {
-        catch_panics(|| {
-            // Only the last change of a row counts, so that the totals include the row once.
-            let newest: BTreeMap<&[u8], Option<&[u8]>> = changes
-                .iter()
-                .map(|change| (change.key.as_slice(), change.value.as_deref()))
-                .collect();
-            let mut batch = sled::Batch::default();
-            for (key, value) in newest {
-                self.put(&mut batch, row_key(key), value);
-            }
-            batch.insert(META, meta_value(self.checksums.totals, position));
-            self.db.apply_batch(batch)?;
-            Ok(())
-        })
-    }
-
-    /// Adds the change or removal of a row to a batch. This also changes the totals, so the image
-    /// must not be written to any more if the batch fails.
-    fn put(&mut self, batch: &mut sled::Batch, key: Vec<u8>, value: Option<&[u8]>) {
-        let value = value.map(|value| row_value(&key, value));
-        let checksum = value
-            .as_deref()
-            .map(|value| checksum_of(value).expect("`row_value` starts with the checksum"));
-        self.checksums.set(&key, checksum);
-        match value {
-            Some(value) => batch.insert(key, value),
-            None => batch.remove(key),
-        }
-    }
-
-    /// Replaces all rows with those of `state`. An interruption leaves an image that is recognized
-    /// as incomplete.
-    pub(crate) fn reset(
-        &mut self,
+        folder: &Path,
         state: &RegionState,
         position: &Position,
     ) -> Result<(), ImageError> {
+        let image = Self::open(folder)?;
+        if let Err(error) = image.insert_rows(state, position).and_then(|()| image.sync()) {
+            image.empty_files();
+            image.leak();
+            return Err(error);
+        }
+        drop(image);
+        write_manifest(folder)
+    }
+
+    fn insert_rows(&self, state: &RegionState, position: &Position) -> Result<(), ImageError> {
         catch_panics(|| {
-            self.db.remove(META)?;
-            self.db.clear()?;
-            self.checksums = Checksums::default();
-            let mut batch = sled::Batch::default();
-            let mut waiting = 0;
+            let mut totals = Totals::default();
             for (key, value) in state.rows() {
-                self.put(&mut batch, row_key(&key), Some(&value));
-                waiting += 1;
-                if waiting == RESET_BATCH {
-                    self.db.apply_batch(std::mem::take(&mut batch))?;
-                    waiting = 0;
-                }
+                let key = row_key(&key);
+                let value = row_value(&key, &value);
+                totals.add(checksum_of(&value).expect("`row_value` starts with the checksum"));
+                self.db.insert(key, value)?;
             }
-            batch.insert(META, meta_value(self.checksums.totals, position));
-            self.db.apply_batch(batch)?;
+            self.db.insert(META, meta_value(totals, position))?;
             Ok(())
         })
     }
 
     /// Syncs all files, so that everything written so far survives a power failure. The flush of
     /// sled does not fsync them.
-    pub(crate) fn checkpoint(&self) -> Result<(), ImageError> {
+    fn sync(&self) -> Result<(), ImageError> {
         catch_panics(|| {
             self.db.flush()?;
             for path in files_below(&self.folder)? {
-                File::open(path)?.sync_data()?;
+                if let Some(file) = open_if_there(&path)? {
+                    file.sync_data()?;
+                }
             }
             Ok(sync_folder(&self.folder)?)
         })
@@ -272,24 +186,20 @@ impl Image {
 
     /// Truncates the files of the image, because an open file occupies space even after its
     /// removal.
-    pub(crate) fn empty_files(&self) {
+    fn empty_files(&self) {
         for path in files_below(&self.folder).unwrap_or_default() {
             let _ = private_file().truncate(true).open(path);
         }
     }
+}
 
-    /// Closes the image and writes the manifest, by which the next start recognizes changed files.
-    pub(crate) fn close(self) -> Result<(), ImageError> {
-        self.checkpoint()?;
-        let folder = self.folder.clone();
-        drop(self);
-        let manifest = manifest_of(&folder)?;
-        let path = folder.join(MANIFEST);
-        let file = private_file().create(true).truncate(true).open(&path)?;
-        io::Write::write_all(&mut &file, manifest.as_bytes())?;
-        file.sync_all()?;
-        Ok(sync_folder(&folder)?)
-    }
+/// Writes the manifest of a closed image, by which the next start recognizes changed files.
+fn write_manifest(folder: &Path) -> Result<(), ImageError> {
+    let manifest = manifest_of(folder)?;
+    let file = private_file().create(true).truncate(true).open(folder.join(MANIFEST))?;
+    io::Write::write_all(&mut &file, manifest.as_bytes())?;
+    file.sync_all()?;
+    Ok(sync_folder(folder)?)
 }
 
 /// Runs `work` and returns a panic as an error, because sled panics on some damaged files.
@@ -323,14 +233,14 @@ fn checksum_of(stored: &[u8]) -> Option<u32> {
 fn read_row(
     key: &[u8],
     stored: &[u8],
-    found: &mut Checksums,
+    found: &mut Totals,
 ) -> Result<(Vec<u8>, Vec<u8>), ImageError> {
-    let damaged = || ImageError::DamagedRow(found.totals.rows);
+    let damaged = || ImageError::DamagedRow(found.rows);
     let checksum = checksum_of(stored).ok_or_else(damaged)?;
     if row_value(key, &stored[4..]) != stored {
         return Err(damaged());
     }
-    found.set(key, Some(checksum));
+    found.add(checksum);
     Ok((key[1..].to_vec(), stored[4..].to_vec()))
 }
 
@@ -372,12 +282,20 @@ fn files_below(folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+/// sled removes obsolete files in the background, even after a flush and after it was closed.
+fn open_if_there(path: &Path) -> io::Result<Option<File>> {
+    match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        opened => opened.map(Some),
+    }
+}
+
 /// Returns one line per file: checksum, length, name.
 fn manifest_of(folder: &Path) -> io::Result<String> {
     let mut lines = String::new();
     let mut buffer = vec![0; 256 * 1024];
     for path in files_below(folder)? {
-        let mut file = File::open(&path)?;
+        let Some(mut file) = open_if_there(&path)? else { continue };
         let mut hasher = crc32fast::Hasher::new();
         let mut length = 0;
         loop {
@@ -398,12 +316,12 @@ fn manifest_of(folder: &Path) -> io::Result<String> {
 /// Checks the files against the manifest. Without a manifest the image was not closed cleanly, and
 /// only the recovery of sled and the totals detect damage.
 fn check_manifest(folder: &Path) -> Result<(), ImageError> {
-    match std::fs::read_to_string(folder.join(MANIFEST)) {
-        Ok(expected) if manifest_of(folder)? == expected => Ok(()),
-        Ok(_) => Err(ImageError::Manifest),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    let Some(file) = open_if_there(&folder.join(MANIFEST))? else { return Ok(()) };
+    let manifest = io::read_to_string(file)?;
+    let listed: BTreeSet<&str> = manifest.lines().collect();
+    // A listed file may have been obsolete. If a needed one is gone, the totals show it.
+    let is_unchanged = manifest_of(folder)?.lines().all(|line| listed.contains(line));
+    if is_unchanged { Ok(()) } else { Err(ImageError::Manifest) }
 }
 
 fn remove_if_there(path: &Path) -> io::Result<()> {

@@ -9,7 +9,8 @@ use meridian_state::RegionState;
 use crate::StorageError;
 use crate::codec::Position;
 use crate::folder::data_dir::{private_file, sync_folder};
-use crate::image::{Image, ImageError};
+use crate::folder::disk::{Disk, SpaceLevel};
+use crate::image::Image;
 
 /// File that exists while an image is being loaded. If a start finds it, the process ended while it
 /// loaded the image at the last start.
@@ -20,17 +21,13 @@ const LOADING: &str = "LOADING";
 pub(crate) struct Images {
     parent: PathBuf,
     generation: u64,
-    image: Option<Image>,
 }
 
 impl Images {
     pub(crate) fn open(parent: PathBuf) -> Result<Self, StorageError> {
-        let entries = std::fs::read_dir(&parent)
-            .map_err(|source| StorageError::io("list", &parent, source))?;
-        let generations = entries
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.strip_prefix("image-")?.parse().ok());
-        let mut images = Self { generation: generations.max().unwrap_or(0), parent, image: None };
+        let generations =
+            generations_in(&parent).map_err(|source| StorageError::io("list", &parent, source))?;
+        let mut images = Self { generation: generations.into_iter().max().unwrap_or(0), parent };
         images.remove_before(images.generation);
         if images.parent.join(LOADING).exists() {
             tracing::warn!(
@@ -47,16 +44,20 @@ impl Images {
         &mut self,
         region: &Region,
         partition: Partition,
+        disk: &Disk,
     ) -> Result<Option<(RegionState, Position)>, StorageError> {
         let folder = image_folder(&self.parent, self.generation);
         if !folder.exists() {
             return Ok(None);
         }
         self.mark_loading(true)?;
-        let result = Image::open(&folder).and_then(|mut image| {
-            let loaded = image.load(region, partition)?;
-            self.image = Some(image);
-            Ok(loaded)
+        let result = Image::open(&folder).and_then(|image| {
+            let loaded = image.load(region, partition);
+            // Closing the image writes to the disk, which sled does not survive if it is full.
+            if disk.level() == SpaceLevel::Short {
+                image.leak();
+            }
+            loaded
         });
         let loaded = match result {
             Ok(loaded) => loaded,
@@ -76,53 +77,36 @@ impl Images {
 
     /// Discards the image. The next one gets its own folder.
     pub(crate) fn discard(&mut self) -> Result<(), StorageError> {
-        self.image = None;
-        self.remove_before(self.generation + 1);
-        self.generation += 1;
+        self.remove();
         self.mark_loading(false)
     }
 
+    /// Removes the image, if there is one.
+    pub(crate) fn remove(&mut self) {
+        self.generation += 1;
+        self.remove_before(self.generation);
+    }
+
+    /// Replaces the image. After a failure, there is none.
+    pub(crate) fn replace(&mut self, state: &RegionState, position: &Position) {
+        self.remove();
+        let folder = image_folder(&self.parent, self.generation);
+        if let Err(error) = Image::write(&folder, state, position) {
+            tracing::error!(
+                error = %error,
+                cause = std::error::Error::source(&error).map(ToString::to_string),
+                "the state image cannot be written; the log stays complete, but the next start \
+                 may take longer"
+            );
+            self.remove();
+        }
+    }
+
     fn remove_before(&self, generation: u64) {
-        for old in
-            (0..generation).map(|old| image_folder(&self.parent, old)).filter(|old| old.exists())
-        {
+        let generations = generations_in(&self.parent).unwrap_or_default();
+        for old in generations.into_iter().filter(|old| *old < generation) {
             // Files that sled still has open may remain until the next start.
-            let _ = std::fs::remove_dir_all(old);
-        }
-    }
-
-    /// Returns the image, if there is one that can be written to.
-    pub(crate) fn current(&mut self) -> Option<&mut Image> {
-        self.image.as_mut()
-    }
-
-    /// Returns the image, or a new empty one.
-    pub(crate) fn current_or_new(&mut self) -> Result<&mut Image, ImageError> {
-        let image = match self.image.take() {
-            Some(image) => image,
-            None => Image::open(&image_folder(&self.parent, self.generation))?,
-        };
-        Ok(self.image.insert(image))
-    }
-
-    /// Discards an image that could not be written.
-    pub(crate) fn discard_failed(&mut self) -> Result<(), StorageError> {
-        if let Some(image) = self.image.take() {
-            image.empty_files();
-            image.leak();
-        }
-        self.discard()
-    }
-
-    /// Closes the image cleanly: see [`Image::close`].
-    pub(crate) fn close(mut self) -> Result<(), ImageError> {
-        self.image.take().map_or(Ok(()), Image::close)
-    }
-
-    /// Leaves the image as after a crash.
-    pub(crate) fn abandon(mut self) {
-        if let Some(image) = self.image.take() {
-            image.leak();
+            let _ = std::fs::remove_dir_all(image_folder(&self.parent, old));
         }
     }
 
@@ -144,4 +128,9 @@ impl Images {
 
 fn image_folder(parent: &Path, generation: u64) -> PathBuf {
     parent.join(format!("image-{generation}"))
+}
+
+fn generations_in(parent: &Path) -> std::io::Result<Vec<u64>> {
+    let names = std::fs::read_dir(parent)?.flatten().map(|entry| entry.file_name());
+    Ok(names.filter_map(|name| name.to_str()?.strip_prefix("image-")?.parse().ok()).collect())
 }

@@ -2,8 +2,8 @@
 //! installs snapshots.
 //!
 //! Readers get an `Arc` of the newest published state and never wait while entries are applied.
-//! Snapshots are built from a copy of the state on a separate thread. The rows of the state image
-//! are written asynchronously (see [`crate::image::writer`]).
+//! Snapshots are built from a copy of the state on a separate thread, and so is the state image
+//! (see [`crate::image::writer`]).
 //!
 //! Always true: a state is published before the results of its entries are returned.
 
@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use meridian_model::{Partition, Region};
 use meridian_state::records::groups::Tenure;
-use meridian_state::{Applied, Command, RegionState, RowChange};
+use meridian_state::{Applied, Command, RegionState};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use parking_lot::RwLock;
@@ -97,8 +97,7 @@ impl StateReader {
         self.0.snapshot_now.store(true, Ordering::Release);
     }
 
-    fn publish(&self, state: &RegionState, index: u64) {
-        let state = Arc::new(state.clone());
+    fn publish(&self, state: Arc<RegionState>, index: u64) {
         *self.0.state.write() = Arc::clone(&state);
         self.0.feed.publish(state);
         self.0.applied.send_replace(index);
@@ -128,7 +127,6 @@ pub(crate) struct Stores {
 /// The results of applied entries that are not published yet.
 #[derive(Default)]
 struct Batch {
-    changes: Vec<RowChange>,
     responses: Vec<(ApplyResponder<TypeConfig>, Response)>,
     entries: usize,
 }
@@ -144,6 +142,7 @@ impl StateMachine {
             checksums: Checksums::new(stores.disk.clone()),
         };
         published.checksums.loaded(&state, position.index());
+        stores.image.note(Arc::clone(&published.state.read()), position.clone());
         Self { state, position, reader: StateReader(Arc::new(published)), stores }
     }
 
@@ -178,25 +177,24 @@ impl StateMachine {
         self.reader.0.feed.record(&self.state, id.index, changes);
         batch.entries += 1;
         let Some(applied) = applied else { return Ok(Response(None)) };
-        batch.changes.extend(applied.changes);
         Ok(Response(is_command.then_some(applied.outcome)))
     }
 
-    async fn publish(&mut self, batch: &mut Batch) {
-        let Batch { changes, responses: answers, entries } = std::mem::take(batch);
+    fn publish(&self, batch: &mut Batch) {
+        let Batch { responses, entries } = std::mem::take(batch);
         if entries == 0 {
             return;
         }
-        self.reader.publish(&self.state, self.position.index());
-        for (responder, response) in answers {
+        self.publish_state();
+        for (responder, response) in responses {
             responder.send(response);
         }
-        let image = &self.stores.image;
-        if image.take_reset_request() {
-            image.reset(self.state.clone(), self.position.clone()).await;
-        } else {
-            image.write(changes, self.position.clone()).await;
-        }
+    }
+
+    fn publish_state(&self) {
+        let state = Arc::new(self.state.clone());
+        self.stores.image.note(Arc::clone(&state), self.position.clone());
+        self.reader.publish(state, self.position.index());
     }
 
     /// Returns whether enough has changed since the last snapshot to write all rows again.
@@ -232,10 +230,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let response = self.apply_entry(entry, &mut batch)?;
             batch.responses.extend(responder.map(|responder| (responder, response)));
             if batch.entries == ENTRIES_PER_PUBLICATION {
-                self.publish(&mut batch).await;
+                self.publish(&mut batch);
             }
         }
-        self.publish(&mut batch).await;
+        self.publish(&mut batch);
         Ok(())
     }
 
@@ -249,7 +247,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         SnapshotBuilder {
-            state: self.state.clone(),
+            state: Arc::new(self.state.clone()),
             position: self.position.clone(),
             stores: self.stores.clone(),
             log_bytes: self.stores.growth.total(),
@@ -282,8 +280,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.position = position;
         self.reader.0.checksums.loaded(&self.state, self.position.index());
         self.reader.0.feed.restart(&self.state, self.position.index());
-        self.reader.publish(&self.state, self.position.index());
-        self.stores.image.reset(self.state.clone(), self.position.clone()).await;
+        self.publish_state();
+        self.stores.image.follow_snapshot(self.reader.state(), self.position.clone()).await;
         Ok(())
     }
 
@@ -297,7 +295,7 @@ type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFil
 /// Writes one state to a snapshot file.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    state: RegionState,
+    state: Arc<RegionState>,
     position: Position,
     stores: Stores,
     /// The value of [`LogGrowth::total`] for the state.
@@ -311,7 +309,7 @@ impl SnapshotBuilder {
     }
 
     async fn write(&self) -> io::Result<SnapshotFile> {
-        let state = self.state.clone();
+        let state = Arc::clone(&self.state);
         let position = self.position.clone();
         let snapshots = self.stores.snapshots.clone();
         let disk = &self.stores.disk;
@@ -336,7 +334,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             }
         };
         self.stores.growth.snapshot_done(self.log_bytes);
-        self.stores.image.checkpoint().await;
+        self.stores.image.follow_snapshot(Arc::clone(&self.state), self.position.clone()).await;
         Ok(to_engine(file))
     }
 }

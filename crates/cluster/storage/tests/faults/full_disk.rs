@@ -160,15 +160,13 @@ async fn a_snapshot_waits_for_space() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_image_that_found_no_space_is_written_again() {
+async fn the_state_image_has_what_was_applied_while_the_disk_was_full() {
     let Some(disk) = SmallDisk::mount(64) else { return };
     let node = disk.path().join("node");
     let mut storage = open(&node).unwrap();
     append(&mut storage.log, entry(0, 100)).await.await.unwrap().unwrap();
     apply(&mut storage, [entry(0, 100)]).await;
     let ballast = disk.fill_but(0);
-    // Writes of the first entries fail on the full disk. The writes after them are skipped because
-    // space is short.
     let entries: Vec<_> = (1..=300).map(|index| entry(index, 30_000)).collect();
     apply(&mut storage, entries[..200].to_vec()).await;
     wait_for_level(&storage, |level| level == SpaceLevel::Short).await;

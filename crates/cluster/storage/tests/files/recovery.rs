@@ -140,6 +140,14 @@ async fn a_crash_is_recovered_from_whatever_was_written() {
 }
 
 #[tokio::test]
+async fn the_image_is_a_second_copy_of_the_snapshot_after_a_crash() {
+    let (temp, expected) = prepared(true, false).await;
+    let snapshot = files(&temp.path().join("snapshots")).remove(0);
+    flip(&snapshot, usize::try_from(std::fs::metadata(&snapshot).unwrap().len() / 2).unwrap());
+    assert_eq!(recovered(open(temp.path()).unwrap()).await, expected);
+}
+
+#[tokio::test]
 async fn a_damaged_image_is_rebuilt() {
     for (clean, compacted) in [(true, false), (true, true), (false, false), (false, true)] {
         let (temp, expected) = prepared(compacted, clean).await;
@@ -165,11 +173,18 @@ async fn a_large_state_loses_its_image_only_to_a_snapshot() {
     let temp = tempfile::tempdir().unwrap();
     let has_image = || !files(&temp.path().join("state")).is_empty();
     let mut storage = open(temp.path()).unwrap();
-    grow(&mut storage, 0..5_100).await;
+    grow(&mut storage, 0..100).await;
+    assert!(!has_image(), "changes alone write none");
+    storage.handle.close(true).await;
+
+    let mut storage = open(temp.path()).unwrap();
+    grow(&mut storage, 100..5_100).await;
     storage.handle.close(true).await;
     assert!(has_image(), "there is no snapshot yet");
 
     let mut storage = open(temp.path()).unwrap();
+    let mut engine = StorageHelper::new(&mut storage.log, &mut storage.machine).with_id(1);
+    engine.get_initial_state().await.unwrap(); // replays the entries that the image lacks
     grow(&mut storage, 5_100..5_110).await;
     storage.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     storage.log.purge(log_id(1, 1, 5_109)).await.unwrap();
@@ -182,6 +197,20 @@ async fn a_large_state_loses_its_image_only_to_a_snapshot() {
     assert_eq!(storage.committed_state().await.unwrap().rows().collect::<Rows>(), expected);
     assert_eq!(recovered(storage).await, expected);
     assert!(!has_image(), "a start from the snapshot writes none either");
+}
+
+#[tokio::test]
+async fn the_newest_state_has_the_entries_whose_commit_was_not_stored() {
+    let temp = tempfile::tempdir().unwrap();
+    let mut storage = open(temp.path()).unwrap();
+    grow(&mut storage, 0..10).await;
+    let before = rows(&storage);
+    let (sender, flushed) = TypeConfig::oneshot();
+    storage.log.append([entry(10)], IOFlushed::signal(sender)).await.unwrap();
+    flushed.await.unwrap().unwrap();
+
+    assert_eq!(storage.committed_state().await.unwrap().rows().collect::<Rows>(), before);
+    assert!(storage.newest_state().await.unwrap().rows().count() > before.len());
 }
 
 #[tokio::test]

@@ -11,8 +11,8 @@
 //! | NIST curves | AWS-LC | heap of AWS-LC: wiped when freed, not locked |
 //! | secp256k1 | `k256` | locked memory |
 //! | Ed25519 | `ed25519-dalek` | locked memory |
-//! | ML-DSA | AWS-LC, `ml-dsa` for external mu | seed in locked memory, expanded key in the heap of AWS-LC |
-//! | ML-KEM | `ml-kem` | heap: wiped when freed, not locked |
+//! | ML-DSA | AWS-LC | seed in locked memory, expanded key in the heap of AWS-LC |
+//! | ML-KEM | AWS-LC (`ml-kem` expands the seed) | heap of AWS-LC: wiped when freed, not locked |
 //! | SM2 | `sm2` | locked memory |
 //!
 //! Memory that is not locked may be written to swap space. A host that uses such keys should have

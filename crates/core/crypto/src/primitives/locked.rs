@@ -10,8 +10,7 @@
 //! Always true: a free slot contains only zeros; a slot in use belongs to exactly one
 //! [`LockedBytes`].
 //!
-//! This is the only module of this crate with `unsafe` code. It needs it for system calls on raw
-//! pages, and for slices over slots.
+//! This module needs `unsafe` code for system calls on raw pages, and for slices over slots.
 
 use std::alloc::{Layout, handle_alloc_error};
 use std::marker::PhantomData;

@@ -6,7 +6,7 @@ pub(crate) mod ber;
 pub(crate) mod canonical;
 pub mod kdf;
 pub mod labels;
-#[allow(unsafe_code)] // the only module of this crate with unsafe code; its header says why
+#[allow(unsafe_code)] // its header says why
 pub(crate) mod locked;
 pub mod mac;
 pub mod process;

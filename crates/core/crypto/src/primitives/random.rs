@@ -5,7 +5,7 @@
 //! source.
 
 use meridian_model::{GrantId, KeyId, KeyMaterialId};
-use ml_dsa::signature::rand_core::{TryCryptoRng, TryRng};
+use p256::elliptic_curve::rand_core::{TryCryptoRng, TryRng};
 
 /// The operating system's random number generator failed, so no value was generated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

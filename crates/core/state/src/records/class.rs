@@ -38,7 +38,9 @@ impl Op {
         };
 
         match self {
-            Self::ReserveReplica(reserve) => SharedProperty(reserve.key_id),
+            Self::ReserveReplica(reserve) | Self::OfferReplica(reserve, _) => {
+                SharedProperty(reserve.key_id)
+            }
             Self::UpdatePrimaryRegion(update) => SharedProperty(update.key_id),
             Self::RotateKey(rotate) | Self::PrepareRotation(rotate) => {
                 SharedProperty(rotate.key_id)
@@ -114,6 +116,7 @@ impl Op {
             | Self::AskForKeySets(_)
             | Self::ApplyMessage { .. }
             | Self::ApplyMessageOf(..)
+            | Self::ApplyMessagesOf(..)
             | Self::AcknowledgeOutbox { .. }
             | Self::CreateGrant(_)
             | Self::EndGrant { .. }

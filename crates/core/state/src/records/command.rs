@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::credential_usage::{CREDENTIAL_USAGE_FORMAT, UsageChange};
 use crate::records::groups::{GroupChange, GroupId};
 use crate::records::identity_changes::IdentityChange;
+use crate::records::key_sets::Ticket;
 use crate::records::key_stores::KeyStoreCommand;
 use crate::records::last_copies::{LAST_COPY_FORMAT, Verdicts};
 use crate::records::messages::Delivered;
@@ -302,6 +303,10 @@ pub enum Op {
         /// The entry for the list.
         description: String,
     },
+    /// Has the same effect as one [`Self::ApplyMessageOf`] for each message.
+    ApplyMessagesOf(GroupId, Vec<Arrival>),
+    /// Like [`Self::ReserveReplica`], before the other Region has authorized the caller.
+    OfferReplica(ReserveReplica, Ticket),
 }
 
 /// A message that has arrived from another Region.
@@ -388,7 +393,10 @@ impl Op {
             Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
             Self::CredentialUsage(_) => CREDENTIAL_USAGE_FORMAT,
             Self::ApplyVerdicts(_) => LAST_COPY_FORMAT,
-            Self::PrepareRotation(_) | Self::ListOverlookedBackup { .. } => CONVERTED_FORMAT,
+            Self::PrepareRotation(_)
+            | Self::ListOverlookedBackup { .. }
+            | Self::ApplyMessagesOf(..)
+            | Self::OfferReplica(..) => CONVERTED_FORMAT,
         }
     }
 

@@ -50,6 +50,7 @@ impl Op {
             | Self::PrepareRotation(_)
             | Self::RotateKey(_)
             | Self::ReserveReplica(_)
+            | Self::OfferReplica(..)
             | Self::AddDomainKey(_)
             // These restrict only changes, and the leader decides those.
             | Self::Quorum(_)
@@ -63,6 +64,7 @@ impl Op {
             | Self::ApplyVerdicts(_)
             | Self::ApplyMessage { .. }
             | Self::ApplyMessageOf(..)
+            | Self::ApplyMessagesOf(..)
             // Bookkeeping.
             | Self::AcknowledgeOutbox { .. }
             | Self::TrimOutbox { .. }

@@ -131,7 +131,11 @@ impl SetMessage {
     /// Returns the version of the encoding of messages that can express this one.
     pub(crate) fn format(&self) -> u8 {
         match self {
-            Self::Report(report) if report.intent == Intent::GiveUpVersions => CONVERTED_FORMAT,
+            Self::Report(report)
+                if matches!(report.intent, Intent::GiveUpVersions | Intent::Offer(..)) =>
+            {
+                CONVERTED_FORMAT
+            }
             Self::Report(_) | Self::Absent { .. } | Self::Introduce(..) | Self::AllSent(_) => {
                 OWNERSHIP_FORMAT
             }
@@ -194,7 +198,15 @@ pub enum Intent {
     /// The receiver's replica waits for versions that a restore has lost, and that no other Region
     /// has either. It is to take this copy instead.
     GiveUpVersions,
+    /// The receiver is to create a replica if it authorizes the caller. Only the outbox holds this:
+    /// the link sends [`Self::Create`] with the caller's request, or else [`Self::Inquire`].
+    Offer(Box<ReplicaRequest>, Ticket),
 }
+
+/// Names a caller's signed request. Anyone could replay that request, so it is never stored, and
+/// only the leader that received it can find it under this name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Ticket(pub [u8; 16]);
 
 /// The properties of a new replica that are not in a [`SetCopy`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

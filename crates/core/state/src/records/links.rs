@@ -34,9 +34,12 @@ pub struct OutboxRow {
     pub message: Message,
 }
 
-/// Only this many of the oldest messages in an outbox may be sent. It is several times a session's
-/// window, so a link reaches the limit only if it can't remove acknowledged messages.
-pub const SENDABLE_MAX: usize = 1_024;
+/// Only this many of the oldest messages in an outbox may be sent. Their commit times have to fit
+/// into one [`DroppedMessages`] row.
+pub const SENDABLE_MAX: u64 = 8_192;
+
+/// The same limit before storage format 16.
+pub(crate) const SENDABLE_MAX_BEFORE_16: u64 = 1_024;
 
 /// What is left of a dropped outbox until the receiver has reported its position. Nothing is sent
 /// meanwhile, so a receiver that has applied any other message has it from a lost history.

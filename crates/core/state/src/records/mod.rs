@@ -23,6 +23,7 @@ pub mod links;
 pub mod lost_changes;
 pub mod messages;
 pub mod monitoring;
+pub mod offers;
 pub mod ownership;
 pub mod plans;
 pub mod promotion;

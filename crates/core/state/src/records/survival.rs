@@ -52,9 +52,11 @@ impl Op {
             | Self::Tick
             | Self::ApplyVerdicts(_)
             | Self::ReserveReplica(_)
+            | Self::OfferReplica(..)
             | Self::UpdatePrimaryRegion(_)
             | Self::ApplyMessage { .. }
             | Self::ApplyMessageOf(..)
+            | Self::ApplyMessagesOf(..)
             | Self::AcknowledgeOutbox { .. }
             | Self::TrimOutbox { .. }
             | Self::SendDigests { .. }

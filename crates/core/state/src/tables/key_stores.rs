@@ -1,7 +1,9 @@
 //! Queries for key stores, and the table of their keys.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use meridian_model::{AccountId, KeyId, KeyState, KeyStoreId, OriginType};
 
@@ -51,6 +53,17 @@ impl Table for StoreKeyTable {
     }
 }
 
+/// Returns the IDs of the rows in `before` that have been changed or deleted.
+fn changed<'a, Id: Ord + Clone, Row: PartialEq + Clone>(
+    before: &'a OrdMap<Id, Row>,
+    now: &'a OrdMap<Id, Row>,
+) -> impl Iterator<Item = &'a Id> {
+    before.diff(now).filter_map(|difference| match difference {
+        DiffItem::Add(..) => None,
+        DiffItem::Update { old: (id, _), .. } | DiffItem::Remove(id, _) => Some(id),
+    })
+}
+
 impl RegionState {
     /// Returns a key store of `account`.
     #[must_use]
@@ -95,6 +108,21 @@ impl RegionState {
     pub fn key_state(&self, key: &KeyRecord) -> KeyState {
         let is_cut_off = self.store_of(key).is_some_and(|(store, _)| !store.is_connected());
         if is_cut_off && key.deletion.is_none() { KeyState::Unavailable } else { key.state }
+    }
+
+    /// Returns the keys of `earlier` whose state or key material may be different now. It takes time
+    /// in proportion to the changes, because the two states share all other rows.
+    #[must_use]
+    pub fn keys_affected_since(&self, earlier: &Self) -> BTreeSet<KeyId> {
+        let before = &earlier.tables;
+        let now = &self.tables;
+        let mut keys: BTreeSet<KeyId> =
+            self.keys_changed_since(earlier).map(|(key, _)| key.key_id).collect();
+        keys.extend(changed(&before.materials, &now.materials).map(|(key_id, _)| *key_id));
+        if changed(&before.key_stores, &now.key_stores).next().is_some() {
+            keys.extend(before.store_keys.rows.keys());
+        }
+        keys
     }
 
     /// Returns the deleted keys whose backing keys are still to be removed.

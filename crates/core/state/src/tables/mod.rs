@@ -16,6 +16,7 @@ mod keys;
 mod last_copies;
 pub mod log_position;
 pub mod monitoring;
+mod offers;
 mod outbox;
 pub mod plans;
 pub(crate) mod promotion;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_model::{Region, Timestamp};
 
-use crate::records::links::{DroppedMessages, OutboxRow, SENDABLE_MAX};
+use crate::records::links::{DroppedMessages, OutboxRow, SENDABLE_MAX, SENDABLE_MAX_BEFORE_16};
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
@@ -33,7 +33,9 @@ impl RegionState {
         after: u64,
     ) -> impl Iterator<Item = &Arc<OutboxRow>> + '_ {
         let oldest = self.outbox_for(to).next().filter(|_| !self.awaits_position_of(to));
-        let end = oldest.map_or(0, |row| row.sequence + SENDABLE_MAX as u64);
+        let limit =
+            if self.has_rules_of_format_16() { SENDABLE_MAX } else { SENDABLE_MAX_BEFORE_16 };
+        let end = oldest.map_or(0, |row| row.sequence + limit);
         self.outbox_after(to, after).take_while(move |row| row.sequence < end)
     }
 

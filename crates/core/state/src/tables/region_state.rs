@@ -38,7 +38,7 @@ const FIRST_FORMAT: u8 = 4;
 /// State of a Region after all commands that a node has applied.
 #[derive(Clone, Debug)]
 pub struct RegionState {
-    region: Region,
+    pub(super) region: Region,
     partition: Partition,
     pub(super) tables: RegionTables,
     // Indexes over several tables.

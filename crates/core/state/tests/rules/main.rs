@@ -36,6 +36,7 @@ mod later;
 mod managed_keys;
 mod monitoring;
 mod multi_region;
+mod offers;
 mod old_logs;
 mod prepared_rotations;
 mod primary_region;

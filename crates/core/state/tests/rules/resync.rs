@@ -76,8 +76,8 @@ fn a_trimmed_outbox_still_tells_which_messages_were_sent() {
     let mut world = World::with_set(&[US, EU]);
     let (key_id, eu) = (world.key_id, region(EU));
     let acknowledged = world.state(US).cursor(&eu).last_sent;
-    let last_sendable = acknowledged + SENDABLE_MAX as u64;
-    for period_days in (90..).take(SENDABLE_MAX + 1) {
+    let last_sendable = acknowledged + SENDABLE_MAX;
+    for period_days in (90..2_000).cycle().take(usize::try_from(SENDABLE_MAX).unwrap() + 1) {
         world.run(US, Op::EnableKeyRotation { key_id, period_days }).expect("enabled");
     }
     let waiting: Vec<_> = world.state(US).outbox_for(&eu).cloned().collect();

@@ -1,31 +1,42 @@
 //! Arguments of a simulation: links, Regions, cases and their sizes.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use anyhow::{Result, ensure};
+use clap::{ArgGroup, Args, ValueEnum};
 use meridian_faults::Percent;
-use meridian_faults::links::{LOSS_MAX, LinkConditions};
+use meridian_faults::links::LinkConditions;
 use meridian_model::Region;
 use meridian_system::time_text::DurationArgument;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+
+use super::network::{Network, Pair, parse_loss};
+
+/// With more, a handshake would take longer than a link waits for it.
+const ONE_WAY_MAX: Duration = Duration::from_millis(1_400);
 
 /// Regions of a simulation; with fewer Regions, the first ones. The primary keys are in the first
 /// Region.
 const REGIONS: [&str; 5] = ["us-east-1", "us-west-2", "eu-west-1", "ap-southeast-1", "sa-east-1"];
 
-/// Arguments for simulated links; all of them need `--delay`.
+/// Arguments for simulated links; all of them but `--cases` need `--delay`.
 #[derive(Clone, Debug, Args, Serialize)]
+// Without this group, an option that conflicts with --delay would waive the need for it.
+#[command(group = ArgGroup::new("simulated")
+    .multiple(true)
+    .args([
+        "delay", "jitter", "loss", "links", "regions", "nodes_per_region", "seed", "bulk_keys",
+        "burst", "away", "clients", "plot", "plot_outage",
+    ])
+    .conflicts_with_all([
+        "endpoint", "ca_file", "access_key", "secret_key", "from", "to", "link_delay_ms",
+    ]))]
 pub struct SimulationArguments {
     /// Comma-separated list of one-way delays to simulate between Regions. The benchmark starts its
     /// own in-process cluster for each delay.
-    #[arg(
-        long, value_name = "DURATIONS",
-        value_delimiter = ',',
-        conflicts_with_all = [
-            "endpoint", "ca_file", "access_key", "secret_key", "from", "to", "link_delay_ms"
-        ]
-    )]
+    #[arg(long, value_name = "DURATIONS", value_delimiter = ',')]
     delay: Vec<DurationArgument>,
     /// Maximum random delay to add to each message.
     #[arg(long, default_value = "0ms", requires = "delay")]
@@ -36,6 +47,10 @@ pub struct SimulationArguments {
     #[arg(long, default_value = "0%", requires = "delay", value_parser = parse_loss)]
     #[arg(value_name = "PERCENT")]
     loss: Percent,
+    /// Different conditions for one pair of Regions, such as
+    /// us-east-1,eu-west-1,delay=40ms,jitter=5ms,loss=1%. You can repeat this option.
+    #[arg(long = "link", value_name = "PAIR", requires = "delay")]
+    links: Vec<Pair>,
     /// Number of Regions to simulate.
     #[arg(
         long = "region-count",
@@ -57,16 +72,11 @@ pub struct SimulationArguments {
     #[arg(long = "random-seed", value_name = "N")]
     #[arg(default_value_t = 1, requires = "delay")]
     seed: u64,
-    /// Comma-separated list of cases to measure.
-    #[arg(
-        long,
-        value_enum,
-        value_delimiter = ',',
-        default_values_t = SimulatedCase::USUAL,
-        requires = "delay"
-    )]
+    /// Comma-separated list of cases to measure. A running cluster supports `keys`, the default,
+    /// and `changes`. With --delay, the default is all cases but `takeover`.
+    #[arg(long, value_enum, value_delimiter = ',')]
     cases: Vec<SimulatedCase>,
-    /// Number of keys to replicate to every Region and then promote.
+    /// Number of keys in the cases `bulk`, `promotion` and `takeover`.
     #[arg(
         long, value_name = "N",
         default_value_t = 10_000,
@@ -107,13 +117,13 @@ pub struct SimulationArguments {
     plot_outage: DurationArgument,
 }
 
-/// Cases for simulated links.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+/// What can be measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SimulatedCase {
-    /// Replicate and change keys one at a time, measuring from the client.
+    /// Replicate keys and change each once, without other load.
     Keys,
-    /// Make shared changes one at a time, measuring inside the cluster.
+    /// Make shared changes at a steady rate.
     Changes,
     /// Replicate many keys at once.
     Bulk,
@@ -131,9 +141,15 @@ impl SimulatedCase {
     const USUAL: [Self; 6] =
         [Self::Keys, Self::Changes, Self::Bulk, Self::Burst, Self::CatchUp, Self::Promotion];
 
-    /// Returns whether the case needs the keys of [`SimulatedCase::Bulk`].
-    pub(super) fn needs_many_keys(self) -> bool {
+    /// Returns whether the case reaches into the cluster.
+    const fn needs_own_cluster(self) -> bool {
         !matches!(self, Self::Keys | Self::Changes)
+    }
+}
+
+impl fmt::Display for SimulatedCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no case is hidden").get_name())
     }
 }
 
@@ -142,11 +158,56 @@ impl SimulationArguments {
         !self.delay.is_empty()
     }
 
-    /// Returns the link conditions of each cluster.
-    pub(super) fn conditions(&self) -> impl Iterator<Item = LinkConditions> + '_ {
-        let jitter = self.jitter.0;
-        let loss = self.loss;
-        self.delay.iter().map(move |delay| LinkConditions { delay: delay.0, jitter, loss })
+    /// Fills in the default cases, and checks that these options fit together.
+    pub(crate) fn choose_cases(&mut self, has_load: bool) -> Result<()> {
+        if self.cases.is_empty() {
+            self.cases = match (has_load, self.is_asked_for()) {
+                (true, _) => vec![SimulatedCase::Changes],
+                (false, true) => SimulatedCase::USUAL.into(),
+                (false, false) => vec![SimulatedCase::Keys],
+            };
+        }
+        ensure!(
+            !has_load || self.has(SimulatedCase::Changes),
+            "--rate and --duration apply only to the case changes"
+        );
+        for case in self.cases.iter().filter(|case| case.needs_own_cluster()) {
+            ensure!(self.is_asked_for(), "the case {case} needs --delay");
+        }
+        self.check_networks()
+    }
+
+    fn check_networks(&self) -> Result<()> {
+        let known = self.regions();
+        for (at, Pair { regions, .. }) in self.links.iter().enumerate() {
+            let names = REGIONS[..known.len()].join(", ");
+            for region in regions {
+                ensure!(
+                    known.contains(region),
+                    "--link names {region}, but the Regions are {names}"
+                );
+            }
+            let is_repeated = self.links[..at]
+                .iter()
+                .any(|earlier| regions.iter().all(|region| earlier.regions.contains(region)));
+            ensure!(!is_repeated, "--link names {} and {} twice", regions[0], regions[1]);
+        }
+        for network in self.networks() {
+            ensure!(
+                network.all_conditions().all(|link| link.delay + link.jitter <= ONE_WAY_MAX),
+                "delay and jitter must not add up to more than {} ms, or no link can connect",
+                ONE_WAY_MAX.as_millis()
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the network of each cluster.
+    pub(crate) fn networks(&self) -> impl Iterator<Item = Network<'_>> {
+        self.delay.iter().map(|delay| Network {
+            usual: LinkConditions { delay: delay.0, jitter: self.jitter.0, loss: self.loss },
+            pairs: &self.links,
+        })
     }
 
     pub(super) fn regions(&self) -> Vec<Region> {
@@ -167,21 +228,23 @@ impl SimulationArguments {
         self.seed
     }
 
-    pub(super) fn has(&self, case: SimulatedCase) -> bool {
+    pub(crate) fn has(&self, case: SimulatedCase) -> bool {
         self.cases.contains(&case)
     }
 
-    pub(super) fn needs_many_keys(&self) -> bool {
-        self.regions > 1 && self.cases.iter().any(|case| case.needs_many_keys())
-    }
+    /// Returns the number of replicated keys that the cases inside the cluster need.
+    pub(super) fn many_keys(&self) -> usize {
+        use SimulatedCase::{Bulk, Burst, CatchUp, Promotion, Takeover};
 
-    /// Returns the mean one-way time of a message without loss.
-    pub(super) fn mean_one_way(conditions: LinkConditions) -> Duration {
-        conditions.delay + conditions.jitter / 2
-    }
-
-    pub(super) fn bulk_keys(&self) -> usize {
-        self.bulk_keys.try_into().unwrap_or(usize::MAX)
+        if self.regions == 1 {
+            0
+        } else if [Bulk, Promotion, Takeover].into_iter().any(|case| self.has(case)) {
+            self.bulk_keys.try_into().unwrap_or(usize::MAX)
+        } else if self.has(Burst) || self.has(CatchUp) {
+            self.burst()
+        } else {
+            0
+        }
     }
 
     pub(super) fn burst(&self) -> usize {
@@ -196,7 +259,7 @@ impl SimulationArguments {
         self.clients.into()
     }
 
-    pub(super) fn plot(&self) -> Option<&Path> {
+    pub(crate) fn plot(&self) -> Option<&Path> {
         self.plot.as_deref()
     }
 
@@ -205,45 +268,29 @@ impl SimulationArguments {
     }
 }
 
-fn parse_loss(text: &str) -> Result<Percent, String> {
-    let loss = text.parse().ok().filter(|loss| *loss <= LOSS_MAX);
-    loss.ok_or_else(|| format!("'{text}' is not a percentage from 0% to {LOSS_MAX}"))
-}
-
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::ReplicationArguments;
 
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        arguments: ReplicationArguments,
-    }
-
-    fn parse(line: &str) -> Result<SimulationArguments, clap::Error> {
-        let line = Line::try_parse_from(std::iter::once("bench").chain(line.split_whitespace()))?;
-        Ok(line.arguments.simulation().clone())
+    fn parse(line: &str) -> Result<SimulationArguments> {
+        Ok(crate::replication::arguments::tests::parse(line)?.simulation)
     }
 
     #[test]
-    fn a_list_of_delays_makes_a_list_of_links() {
-        let arguments =
-            parse("--delay 1ms,50ms,150ms --jitter 5ms --loss 1% --region-count 5").expect("valid");
-        let conditions: Vec<LinkConditions> = arguments.conditions().collect();
+    fn each_delay_makes_a_network_and_a_pair_can_differ() {
+        let line = "--delay 1ms,50ms --jitter 5ms --link eu-west-1,us-east-1,delay=80ms,loss=1%";
+        let arguments = parse(line).expect("valid");
+        let networks: Vec<_> = arguments.networks().collect();
         assert_eq!(
-            conditions.iter().map(|links| links.delay.as_millis()).collect::<Vec<_>>(),
-            [1, 50, 150]
+            networks[1].to_string(),
+            "50 ms one way, up to 5 ms of jitter; between eu-west-1 and us-east-1, 80 ms one way, \
+             up to 5 ms of jitter, 1% lost"
         );
-        let loss = "1%".parse().expect("a share");
-        assert!(
-            conditions
-                .iter()
-                .all(|links| links.jitter == Duration::from_millis(5) && links.loss == loss)
-        );
-        assert_eq!(arguments.regions().len(), 5);
+        let regions = arguments.regions();
+        let links = networks[0].links(1);
+        let delays = [(0, 1), (0, 2), (2, 0), (1, 2)]
+            .map(|(from, to)| links.conditions(&regions[from], &regions[to]).delay.as_millis());
+        assert_eq!(delays, [1, 80, 80, 1]);
     }
 
     #[test]
@@ -253,27 +300,44 @@ mod tests {
             ["--jitter 5ms", "--loss 1%", "--region-count 2", "--bulk-keys 5", "--plot a.svg"]
         {
             assert!(parse(line).is_err(), "{line} needs --delay");
+            assert!(parse(&format!("{line} --to eu-west-1")).is_err(), "{line} needs --delay");
         }
     }
 
     #[test]
-    fn a_simulation_refuses_options_for_running_clusters() {
-        for other in
-            ["--endpoint http://h:1", "--from eu-west-1", "--to eu-west-1", "--link-delay-ms 5"]
-        {
-            assert!(parse(&format!("--delay 1ms {other}")).is_err(), "{other}");
-        }
-        for wrong in
-            ["--region-count 0", "--region-count 6", "--loss 60%", "--bulk-keys 0", "--cases none"]
-        {
+    fn a_simulation_refuses_what_it_cannot_do() {
+        for wrong in [
+            "--endpoint http://h:1",
+            "--from eu-west-1",
+            "--to eu-west-1",
+            "--link-delay-ms 5",
+            "--region-count 0",
+            "--region-count 6",
+            "--loss 60%",
+            "--jitter 2s",
+            "--bulk-keys 0",
+            "--cases none",
+            "--link us-east-1,eu-west-1",
+            "--link us-east-1,us-east-1,delay=1ms",
+            "--link us-east-1,sa-east-1,delay=1ms",
+            "--link us-east-1,eu-west-1,speed=1ms",
+            "--link us-east-1,eu-west-1,delay=1ms --link eu-west-1,us-east-1,loss=1%",
+        ] {
             assert!(parse(&format!("--delay 1ms {wrong}")).is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn one_region_has_nothing_to_replicate() {
-        assert!(!parse("--delay 1ms --region-count 1").expect("valid").needs_many_keys());
-        assert!(!parse("--delay 1ms --cases keys").expect("valid").needs_many_keys());
-        assert!(parse("--delay 1ms --cases catch-up").expect("valid").needs_many_keys());
+    fn a_case_gets_only_the_keys_that_it_needs() {
+        for (options, keys) in [
+            ("--region-count 1", 0),
+            ("--cases keys", 0),
+            ("--rate 5", 0),
+            ("--cases changes,burst", 1_000),
+            ("--cases catch-up --burst 7", 7),
+            ("--cases burst,promotion", 10_000),
+        ] {
+            assert_eq!(parse(&format!("--delay 1ms {options}")).expect("valid").many_keys(), keys);
+        }
     }
 }

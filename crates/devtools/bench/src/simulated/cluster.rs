@@ -1,8 +1,8 @@
 //! A cluster in this process with simulated links, and one HTTP gateway like that of `meridian
 //! dev`.
 //!
-//! Requests go through the gateway, like those of any client. The progress of replication is read
-//! directly from the state of the nodes, which does not add load to the measurement.
+//! Requests go through the gateway, like those of any client. The cases with many keys read the
+//! progress of replication directly from the state of the nodes, which adds no load.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -13,7 +13,6 @@ use anyhow::{Context, Result, bail};
 use meridian_consensus::{Group, Timing};
 use meridian_dev::local_cluster::{LocalCluster, LocalClusterConfig};
 use meridian_dev::simulated_links::SimulatedLinks;
-use meridian_faults::links::LinkConditions;
 use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier};
 use meridian_model::{Clock, KeyId, NodeName, Region, Timestamp};
 use meridian_node::endpoint::IdentityCredentials;
@@ -51,7 +50,7 @@ impl Clock for OffsetClock {
 }
 
 /// A running cluster, whose data folder is removed at the end.
-pub(crate) struct SimulatedCluster {
+pub(super) struct SimulatedCluster {
     local: LocalCluster,
     links: Arc<SimulatedLinks>,
     clock: Arc<OffsetClock>,
@@ -64,17 +63,16 @@ pub(crate) struct SimulatedCluster {
 
 impl SimulatedCluster {
     /// Starts a cluster, and waits until every Region has a leader and every link has a session.
-    pub(crate) async fn start(
+    pub(super) async fn start(
         regions: Vec<Region>,
         nodes_per_region: u64,
         witness: Option<Region>,
-        conditions: LinkConditions,
-        seed: u64,
+        links: SimulatedLinks,
     ) -> Result<Self> {
         let folder = TemporaryFolder::make()?;
         let metrics = Metrics::new();
         let clock = Arc::new(OffsetClock::default());
-        let links = Arc::new(SimulatedLinks::new(conditions, seed));
+        let links = Arc::new(links);
         let config = LocalClusterConfig {
             regions: regions.clone(),
             nodes_per_region,
@@ -184,6 +182,12 @@ impl SimulatedCluster {
         self.regions.split_first().expect("a cluster has at least one Region")
     }
 
+    /// Returns the delay from the first Region to the farthest one of `regions`.
+    pub(super) fn delay_to(&self, regions: &[Region]) -> Duration {
+        let delays = regions.iter().map(|to| self.links.conditions(self.split().0, to).delay);
+        delays.max().unwrap_or_default()
+    }
+
     pub(super) fn links(&self) -> &SimulatedLinks {
         &self.links
     }
@@ -193,7 +197,7 @@ impl SimulatedCluster {
     }
 
     /// Returns the URL of the gateway.
-    pub(crate) fn url(&self) -> String {
+    pub(super) fn url(&self) -> String {
         format!("http://{}", self.gateway)
     }
 
@@ -225,7 +229,7 @@ impl SimulatedCluster {
     }
 
     /// Stops the gateway and all nodes.
-    pub(crate) async fn shutdown(mut self) {
+    pub(super) async fn shutdown(mut self) {
         self.stop.cancel();
         while self.serving.join_next().await.is_some() {}
         self.local.shutdown().await;

@@ -7,9 +7,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use meridian_model::{
-    EnableKeyRotationRequest, KeyId, KeyState, Region, ReplicateKeyRequest, Request, Response,
-};
+use meridian_model::{EnableKeyRotationRequest, KeyId, KeyState, Region, Request, Response};
 use meridian_state::RegionState;
 
 use super::arguments::{SimulatedCase, SimulationArguments};
@@ -17,6 +15,9 @@ use super::client_pool::{BatchResult, ClientPool};
 use super::cluster::SimulatedCluster;
 use super::figures::Figure;
 use super::{promotion, takeover};
+use crate::cpu::{self, Process};
+use crate::replication::trials::replication;
+use crate::report::Show;
 use crate::workload::create_key;
 
 /// Time limit for one case.
@@ -25,37 +26,42 @@ const CASE_MAX: Duration = Duration::from_mins(10);
 pub(super) const PERIOD_DAYS_MIN: u32 = 90;
 /// Steps in which the clock advances during the absence of a Region.
 const STEPS_AWAY: u32 = 10;
-/// Target for two Regions with a negligible delay.
-const REPLICATIONS_PER_SECOND: f64 = 1_000.0;
-const LOOPBACK_DELAY_MAX: Duration = Duration::from_millis(1);
 
 /// Runs the selected cases.
 pub(super) async fn measure(
     cluster: &SimulatedCluster,
     arguments: &SimulationArguments,
-    delay: Duration,
+    show: Show<'_>,
 ) -> Result<Vec<Figure>> {
+    let count = arguments.many_keys();
+    if count == 0 {
+        return Ok(Vec::new());
+    }
     let crowd = ClientPool::new(&cluster.url(), arguments.clients())?;
-    let has_rate_target = cluster.regions().len() == 2 && delay <= LOOPBACK_DELAY_MAX;
     let mut cases =
         ManyKeys { cluster, crowd, keys: Vec::new(), figures: Vec::new(), period: PERIOD_DAYS_MIN };
-    cases.create(arguments.bulk_keys()).await?;
+    show(&format!("Creating {count} keys ...\n"));
+    cases.create(count).await?;
     for to in cluster.split().1 {
-        cases
-            .replicate(to, has_rate_target)
-            .await
-            .with_context(|| format!("replicating to {to}"))?;
+        show(&format!("Replicating them to {to} ...\n"));
+        cases.replicate(to).await.with_context(|| format!("replicating to {to}"))?;
     }
+    // For the other cases, this was only the preparation.
+    cases.figures.retain(|figure| arguments.has(SimulatedCase::Bulk) || figure.has_failures());
     if arguments.has(SimulatedCase::Burst) {
+        show("Making a burst of changes ...\n");
         cases.burst(arguments.burst()).await.context("the burst of changes")?;
     }
     if arguments.has(SimulatedCase::CatchUp) {
+        show("Disconnecting a Region, and letting it catch up ...\n");
         cases.catch_up(arguments.burst(), arguments.away()).await.context("catching up")?;
     }
     if arguments.has(SimulatedCase::Takeover) {
+        show("Waiting for an automatic failover ...\n");
         let figures = takeover::measure(cluster, &cases.keys).await.context("taking over")?;
         cases.figures.extend(figures);
     } else if arguments.has(SimulatedCase::Promotion) {
+        show("Promoting the keys in another Region ...\n");
         let figures = promotion::measure(cluster, &cases.keys).await.context("promoting")?;
         cases.figures.extend(figures);
     }
@@ -75,41 +81,36 @@ struct ManyKeys<'a> {
 impl ManyKeys<'_> {
     async fn create(&mut self, count: usize) -> Result<()> {
         let requests = (0..count).map(|_| create_key(true).into()).collect();
+        let cpu_before = cpu::used(Process::Own);
         let answers = self.crowd.send(self.cluster.split().0, requests).await;
         let key_id = |(_, response): &(usize, Response)| match response {
             Response::CreateKey(created) => created.key_metadata.key_id.parse().ok(),
             _ => None,
         };
         self.keys = answers.responses.iter().filter_map(key_id).collect();
-        self.figures
-            .push(Figure::new("keys created", self.keys.len(), answers.took).of_requests(&answers));
+        let figure = Figure::new("keys created", self.keys.len(), answers.took);
+        self.figures.push(figure.of_requests(&answers).with_cpu(cpu_since(cpu_before)));
         ensure!(!self.keys.is_empty(), "no key could be created: {:?}", answers.failures);
         Ok(())
     }
 
     /// Replicates all keys; later cases use only those that succeeded.
-    async fn replicate(&mut self, to: &Region, has_target: bool) -> Result<()> {
-        let request = |key_id: &KeyId| {
-            let key_id = key_id.to_string();
-            let replica_region = to.to_string();
-            ReplicateKeyRequest { key_id, replica_region, ..ReplicateKeyRequest::default() }.into()
-        };
+    async fn replicate(&mut self, to: &Region) -> Result<()> {
+        let requests =
+            self.keys.iter().map(|key_id| replication(&key_id.to_string(), to)).collect();
+        let cpu_before = cpu::used(Process::Own);
         let started = Instant::now();
-        let answers =
-            self.crowd.send(self.cluster.split().0, self.keys.iter().map(request).collect()).await;
+        let answers = self.crowd.send(self.cluster.split().0, requests).await;
         self.keys = succeeded(&self.keys, &answers);
         ensure!(!self.keys.is_empty(), "no key could be replicated: {:?}", answers.failures);
         let is_enabled = |state: &RegionState, key_id| {
             state.key(key_id).is_some_and(|key| key.state == KeyState::Enabled)
         };
         let arrived = self.cluster.wait_until_all(to, &self.keys, CASE_MAX, is_enabled).await?;
-        let mut figure =
-            Figure::new(format!("replicas in {to}"), self.keys.len(), arrived - started)
-                .of_requests(&answers);
-        if has_target {
-            figure = figure
-                .with_target("1,000 per s", |figure| figure.per_second >= REPLICATIONS_PER_SECOND);
-        }
+        let figure = Figure::new(format!("replicas in {to}"), self.keys.len(), arrived - started)
+            .of_requests(&answers)
+            .with_limit(self.cluster.delay_to(std::slice::from_ref(to)))
+            .with_cpu(cpu_since(cpu_before));
         self.figures.push(figure);
         Ok(())
     }
@@ -123,7 +124,8 @@ impl ManyKeys<'_> {
         self.figures.push(
             Figure::new("burst: answered", changed.len(), answered - started).of_requests(&answers),
         );
-        self.figures.push(Figure::new("burst: in every Region", changed.len(), arrived - started));
+        let figure = Figure::new("burst: in every Region", changed.len(), arrived - started);
+        self.figures.push(figure.with_limit(self.cluster.delay_to(self.cluster.split().1)));
         Ok(())
     }
 
@@ -135,7 +137,7 @@ impl ManyKeys<'_> {
         let is_disconnected = || !self.cluster.has_session_with(absent);
         self.cluster.wait_until("the session has ended", CASE_MAX, is_disconnected).await?;
         let keys = self.first(count);
-        let (changed, _) = self.change(&keys).await?;
+        let (changed, answers) = self.change(&keys).await?;
         for _ in 0..STEPS_AWAY {
             self.cluster.clock().advance(away / STEPS_AWAY);
             // the other Regions continue to apply changes
@@ -151,8 +153,13 @@ impl ManyKeys<'_> {
         let first =
             self.cluster.wait_until("the first message", CASE_MAX, || applied() > before).await?;
         let last = self.until_everywhere(std::slice::from_ref(absent), &changed).await?;
-        self.figures.push(Figure::new("catch-up: until the first message", 1, first - joined));
-        self.figures.push(Figure::new("catch-up: until the last message", waiting, last - joined));
+        let limit = self.cluster.delay_to(std::slice::from_ref(absent));
+        self.figures.extend([
+            Figure::new("catch-up: until the first message", 1, first - joined).with_limit(limit),
+            Figure::new("catch-up: until the last message", waiting, last - joined)
+                .with_limit(limit)
+                .with_failures(answers.failures),
+        ]);
         Ok(())
     }
 
@@ -181,6 +188,10 @@ impl ManyKeys<'_> {
         }
         Ok(last)
     }
+}
+
+fn cpu_since(before: Option<Duration>) -> Option<Duration> {
+    cpu::used(Process::Own)?.checked_sub(before?)
 }
 
 /// Returns a request that sets the period of automatic rotation, which is a shared change.

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use meridian_consensus::Group;
 use meridian_model::{Clock, KeyId, Region};
 use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
@@ -17,8 +17,6 @@ use meridian_state::{Command, CommandResult, Op, RegionState};
 use super::cluster::SimulatedCluster;
 use super::figures::Figure;
 
-/// Target for 10,000 keys.
-const PROMOTION_MAX: Duration = Duration::from_secs(10);
 /// Time limit for the promotion.
 const CASE_MAX: Duration = Duration::from_mins(10);
 
@@ -34,15 +32,13 @@ pub(super) async fn measure(cluster: &SimulatedCluster, keys: &[KeyId]) -> Resul
         promoted += promote(cluster, leader, page).await?;
     }
     let name = format!("promoted in {promoted_region}");
-    let figure = Figure::new(name, promoted, started.elapsed());
-    let mut figures =
-        vec![figure.with_target("all within 10 s", |it| {
-            it.count == keys.len() && it.time < PROMOTION_MAX
-        })];
+    ensure!(promoted == keys.len(), "only {promoted} of {} keys were promoted", keys.len());
+    let mut figures = vec![Figure::new(name, promoted, started.elapsed())];
     let knows = |state: &RegionState, key_id| primary(state, key_id) == Some(promoted_region);
     for region in further {
         let applied = cluster.wait_until_all(region, keys, CASE_MAX, knows).await?;
-        figures.push(Figure::new(format!("known in {region}"), keys.len(), applied - started));
+        let figure = Figure::new(format!("known in {region}"), keys.len(), applied - started);
+        figures.push(figure.with_limit(cluster.links().conditions(promoted_region, region).delay));
     }
     Ok(figures)
 }

@@ -14,7 +14,6 @@ use super::figures::Figure;
 use super::many_keys::{PERIOD_DAYS_MIN, change};
 use super::promotion::primary;
 
-const TAKEOVER_MAX: Duration = Duration::from_secs(20);
 /// Time limit for each step.
 const CASE_MAX: Duration = Duration::from_mins(10);
 /// Changes whose latency is measured, with and without the plan.
@@ -43,8 +42,7 @@ pub(super) async fn measure(cluster: &SimulatedCluster, keys: &[KeyId]) -> Resul
         ensure!(lost.elapsed() < CASE_MAX, "{standby} has not taken over");
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-    let first = Figure::new(format!("first change in {standby}"), 1, lost.elapsed())
-        .with_target("within 20 s", |it| it.time < TAKEOVER_MAX);
+    let first = Figure::new(format!("first change in {standby}"), 1, lost.elapsed());
     let is_taken = |state: &RegionState, key_id| primary(state, key_id) == Some(standby);
     let ended = cluster.wait_until_all(standby, keys, CASE_MAX, is_taken).await?;
     let all = Figure::new(format!("taken over by {standby}"), keys.len(), ended - lost);

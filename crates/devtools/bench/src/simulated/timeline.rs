@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use meridian_consensus::Group;
-use meridian_model::{Clock, KeyId, Region, ReplicateKeyRequest, Timestamp};
+use meridian_model::{Clock, KeyId, Region, Timestamp};
 use meridian_state::RegionState;
 use parking_lot::RwLock;
 use serde::Serialize;
@@ -21,6 +21,7 @@ use super::cluster::{OffsetClock, SimulatedCluster, newest};
 use super::many_keys::change;
 use crate::client::KmsClient;
 use crate::keys;
+use crate::replication::trials::replication;
 use crate::samples::micros;
 
 /// Number of keys that are changed in turn.
@@ -112,7 +113,7 @@ pub(super) async fn record(cluster: &mut SimulatedCluster, outage: Duration) -> 
 }
 
 /// Creates `count` keys, each with a replica in every Region of `to`.
-pub(super) async fn replicated_keys(
+async fn replicated_keys(
     client: &mut KmsClient,
     to: &[Region],
     count: usize,
@@ -121,13 +122,7 @@ pub(super) async fn replicated_keys(
     for _ in 0..count {
         let key_id = keys::create(client, true).await?.key_id;
         for region in to {
-            let replica_region = region.to_string();
-            let request = ReplicateKeyRequest {
-                key_id: key_id.clone(),
-                replica_region,
-                ..ReplicateKeyRequest::default()
-            };
-            client.call(request).await?;
+            client.call(replication(&key_id, region)).await?;
         }
         replicated.push(key_id.parse().context("the id of a new key")?);
     }

@@ -64,7 +64,7 @@ impl Claim {
         self.require_room()?;
         let _waiting = self.hold(waiting_bytes);
         let memory = self.reserve(needed_bytes).await?;
-        drop(self.turn().await?);
+        self.await_share().await?;
         Ok(memory)
     }
 
@@ -107,7 +107,7 @@ impl Admission {
 /// If the request has waited too long.
 pub async fn await_share() -> Result<(), Overload> {
     match CURRENT.try_with(Arc::clone) {
-        Ok(admission) => admission.claim.turn().await.map(drop),
+        Ok(admission) => admission.claim.await_share().await,
         Err(_) => Ok(()),
     }
 }

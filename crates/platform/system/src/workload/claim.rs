@@ -38,13 +38,13 @@ pub(super) struct Allowance {
 }
 
 impl Allowance {
-    fn new(scale: usize, cores: f64) -> Self {
+    fn new(scale: usize, cores: f64, lane: Lane) -> Self {
         Self {
             turns: Arc::new(Semaphore::new(scale)),
             memory: Arc::new(Semaphore::new(scale * MEMORY_BYTES)),
             held_bytes: Mutex::default(),
             scale,
-            ledger: Mutex::new(Ledger::new(cores, Instant::now())),
+            ledger: Mutex::new(Ledger::new(cores, lane.burst(), Instant::now())),
         }
     }
 
@@ -68,8 +68,12 @@ pub(super) struct AccountShare {
 impl AccountShare {
     pub(super) fn new(machine: Arc<Machine>, account: Option<AccountId>, lane: Lane) -> Self {
         Self {
-            allowance: Allowance::new(2, machine.cores_per_share),
-            light_ledger: Mutex::new(Ledger::new(machine.cores_per_share / 4.0, Instant::now())),
+            allowance: Allowance::new(2, machine.cores_per_share, lane),
+            light_ledger: Mutex::new(Ledger::new(
+                machine.cores_per_share / 4.0,
+                lane.burst(),
+                Instant::now(),
+            )),
             machine,
             account,
             lane,
@@ -84,7 +88,7 @@ impl AccountShare {
     pub(super) fn claim(self: Arc<Self>, principal: &str) -> Claim {
         let mut principals = self.principals.lock();
         let own = principals.get(principal).cloned().unwrap_or_else(|| {
-            let new = Arc::new(Allowance::new(1, self.machine.cores_per_share / 8.0));
+            let new = Arc::new(Allowance::new(1, self.machine.cores_per_share / 8.0, self.lane));
             principals
                 .retain(|_, allowance| Arc::strong_count(allowance) > 1 || !allowance.is_rested());
             principals.insert(principal.to_owned(), Arc::clone(&new));
@@ -189,6 +193,14 @@ impl Claim {
         Ok(turn)
     }
 
+    /// Waits for the account's CPU share. While nothing is owed, requests don't queue for turns.
+    pub(super) async fn await_share(&self) -> Result<(), Overload> {
+        if self.require_share().is_ok() {
+            return Ok(());
+        }
+        self.turn().await.map(drop)
+    }
+
     /// Waits until the account has room for `bytes` more.
     ///
     /// # Errors
@@ -196,6 +208,16 @@ impl Claim {
     pub async fn reserve(&self, bytes: usize) -> Result<Permit, Overload> {
         let bytes = u32::try_from(bytes.min(MEMORY_BYTES)).expect("the limit fits");
         self.acquire(&self.allowances().map(|allowance| &allowance.memory), bytes).await
+    }
+
+    /// Checks that the account owes no pause. This is for work that takes too long to be paid for
+    /// by the short pause of a [turn](Self::turn).
+    ///
+    /// # Errors
+    /// If the account has exceeded its CPU share while others use keys.
+    pub fn require_share(&self) -> Result<(), Overload> {
+        let pause = self.charge_and_get_pause(Duration::ZERO);
+        if pause.is_zero() { Ok(()) } else { Err(Overload::Busy) }
     }
 
     /// Charges CPU time that was spent elsewhere.

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use meridian_model::AccountId;
 
-/// The CPU time that a rested account may use without a pause.
-const BURST: Duration = Duration::from_secs(2);
+/// The most CPU time that an account has to pay for with pauses.
+const DEBT_MAX: Duration = Duration::from_secs(2);
 /// How long an account counts as using keys after its last operation.
 const KEY_USE_MEMORY: Duration = Duration::from_secs(1);
 
@@ -13,13 +13,15 @@ const KEY_USE_MEMORY: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Ledger {
     cores: f64,
+    /// The CPU time that a rested account may use without a pause.
+    burst: Duration,
     used: Duration,
     updated: Instant,
 }
 
 impl Ledger {
-    pub(super) const fn new(cores: f64, now: Instant) -> Self {
-        Self { cores, used: Duration::ZERO, updated: now }
+    pub(super) const fn new(cores: f64, burst: Duration, now: Instant) -> Self {
+        Self { cores, burst, used: Duration::ZERO, updated: now }
     }
 
     pub(super) fn used(&self, now: Instant) -> Duration {
@@ -29,10 +31,10 @@ impl Ledger {
     /// Adds CPU time, and returns the pause that would pay for it. Time that nobody else wants
     /// leaves no debt.
     pub(super) fn charge(&mut self, time: Duration, is_contended: bool, now: Instant) -> Duration {
-        let debt_max = if is_contended { BURST } else { Duration::ZERO };
-        self.used = (self.used(now) + time).min(BURST + debt_max);
+        let debt_max = if is_contended { DEBT_MAX } else { Duration::ZERO };
+        self.used = (self.used(now) + time).min(self.burst + debt_max);
         self.updated = now;
-        self.used.saturating_sub(BURST).div_f64(self.cores)
+        self.used.saturating_sub(self.burst).div_f64(self.cores)
     }
 }
 
@@ -59,11 +61,12 @@ mod tests {
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
+    const BURST: Duration = Duration::from_secs(2);
 
     #[test]
     fn only_contended_time_beyond_the_burst_needs_a_pause() {
         let start = Instant::now();
-        let mut ledger = Ledger::new(0.125, start);
+        let mut ledger = Ledger::new(0.125, BURST, start);
         assert_eq!(ledger.charge(BURST, true, start), Duration::ZERO);
         assert_eq!(ledger.charge(SECOND * 100, false, start), Duration::ZERO);
         assert_eq!(ledger.charge(SECOND, true, start), SECOND * 8);

@@ -50,23 +50,46 @@ pub enum Lane {
     Deliveries,
     /// Keeping the messages about changes until they are sent.
     Outboxes,
+    /// Generating RSA keys.
+    KeyGeneration,
 }
 
 impl Lane {
     /// Background work has no client that could retry, so it waits as long as it takes.
     const fn patience(self) -> Duration {
         match self {
-            Self::Requests | Self::Queries | Self::Forwarded | Self::Pages => WAIT_MAX,
+            Self::Requests
+            | Self::Queries
+            | Self::Forwarded
+            | Self::Pages
+            | Self::KeyGeneration => WAIT_MAX,
             Self::Alarms | Self::Deliveries | Self::Outboxes => Duration::MAX,
+        }
+    }
+
+    /// The CPU time that a rested account may use without a pause.
+    const fn burst(self) -> Duration {
+        match self {
+            // Enough for a stack with a dozen of the largest keys.
+            Self::KeyGeneration => Duration::from_secs(15),
+            Self::Requests
+            | Self::Queries
+            | Self::Forwarded
+            | Self::Pages
+            | Self::Alarms
+            | Self::Deliveries
+            | Self::Outboxes => Duration::from_secs(2),
         }
     }
 
     /// How long a job may run, including its pauses.
     const fn time_limit(self) -> Duration {
         match self {
-            Self::Requests | Self::Queries | Self::Forwarded | Self::Pages => {
-                Duration::from_secs(10)
-            }
+            Self::Requests
+            | Self::Queries
+            | Self::Forwarded
+            | Self::Pages
+            | Self::KeyGeneration => Duration::from_secs(10),
             Self::Alarms | Self::Deliveries | Self::Outboxes => Duration::from_mins(1),
         }
     }
@@ -114,7 +137,7 @@ pub struct Workload {
 #[derive(Debug)]
 struct Machine {
     /// By lane.
-    threads: [Arc<Semaphore>; 7],
+    threads: [Arc<Semaphore>; 8],
     cores_per_share: f64,
     key_users: Mutex<KeyUsers>,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_audit::search::{Filter, GapPeriod};
+use meridian_audit::search::{Counts, Filter, GapPeriod};
 use meridian_audit::witness::Statement;
 use meridian_model::{AccountId, NodeName, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -18,6 +18,9 @@ pub struct SearchAudit {
     pub positions: Option<BTreeMap<u64, u64>>,
     /// The most records of the page.
     pub limit: usize,
+    /// True to count the records instead of returning them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_count: bool,
 }
 
 /// A page of audit records, newest first.
@@ -26,6 +29,9 @@ pub struct SearchAudit {
 pub struct AuditPage {
     /// The node of each record, and its JSON.
     pub records: Vec<(u64, String)>,
+    /// The counts for this page, if they were requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<Counts>,
     /// The position for each node that has more.
     pub positions: BTreeMap<u64, u64>,
     /// The reason for each node whose records are missing.

@@ -1,4 +1,5 @@
-//! The digest of a block: the range of its times, and a Bloom filter of its searchable values.
+//! The digest of a block: the range of its times, a Bloom filter of its searchable values, and its
+//! tallies.
 //!
 //! The attributes, the hash function and the layout of the filter are part of the format of index
 //! files. A change of any of them needs a new format version.
@@ -8,6 +9,7 @@ use std::hash::{BuildHasher, Hasher};
 use fastbloom::{BloomFilter, DefaultHasher};
 use meridian_model::Timestamp;
 
+use super::Tallies;
 use crate::blocks::Record;
 use crate::fields::{Fields, last_segment};
 
@@ -60,26 +62,33 @@ pub(crate) struct Digest {
     pub(crate) times: Times,
     /// The time of the record with the lowest sequence number.
     pub(crate) first_time: Timestamp,
+    pub(crate) tallies: Tallies,
     filter: BloomFilter,
 }
 
 impl Digest {
     /// Returns `None` if there are no records.
-    pub(crate) fn of(records: &[Record<'_>]) -> Option<Self> {
+    pub(crate) fn of(records: Vec<Record<'_>>) -> Option<Self> {
         let first_time = records.first()?.time;
         let mut times = Times::at(first_time);
         let mut values = Values::with_capacity(3 * records.len());
-        for record in records {
+        for record in &records {
             times = times.union(Times::at(record.time));
             values.add_record(&record.fields);
         }
-        Some(Self { times, first_time, filter: filter_of(&values.hashes) })
+        let filter = filter_of(&values.hashes);
+        Some(Self { times, first_time, tallies: Tallies::of(records), filter })
     }
 
     /// Restores a digest from [`Self::words`]. Returns `None` if there are none.
-    pub(crate) fn from_words(times: Times, first_time: Timestamp, words: Vec<u64>) -> Option<Self> {
+    pub(crate) fn from_words(
+        times: Times,
+        first_time: Timestamp,
+        words: Vec<u64>,
+        tallies: Tallies,
+    ) -> Option<Self> {
         let filter = (!words.is_empty()).then(|| BloomFilter::from_vec(words).hashes(HASHES))?;
-        Some(Self { times, first_time, filter })
+        Some(Self { times, first_time, tallies, filter })
     }
 
     /// The bits of the filter.

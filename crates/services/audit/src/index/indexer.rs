@@ -132,6 +132,6 @@ impl Indexer {
 /// Indexes one block. A damaged block gets no digest, so every search reads it.
 fn entry(block: Block, content: &[u8]) -> Entry {
     let read = block.records(content);
-    let digest = read.is_intact.then(|| Digest::of(&read.records)).flatten();
+    let digest = read.is_intact.then(|| Digest::of(read.records)).flatten();
     Entry { block, digest: digest.map(Arc::new) }
 }

@@ -135,11 +135,22 @@ impl<'a> Query<'a> {
     }
 
     pub(super) fn matches(&self, record: &Record<'_>) -> bool {
-        let fields = &record.fields;
-        self.times.overlaps(Times::at(record.time))
-            && self.account.as_ref().is_none_or(|account| fields.account == *account)
+        self.times.overlaps(Times::at(record.time)) && self.matches_at_any_time(&record.fields)
+    }
+
+    pub(super) fn matches_at_any_time(&self, fields: &Fields<'_>) -> bool {
+        self.account.as_ref().is_none_or(|account| fields.account == *account)
             && (self.filter.includes_internal || fields.event_source != EVENT_SOURCE_INTERNAL)
             && self.filter.terms.iter().all(|term| term.holds(fields))
+    }
+
+    /// Returns whether the tallies of a block show which of its records match. They have no IDs,
+    /// and no times apart from the last one.
+    pub(super) fn is_decided_by_tallies(&self, digest: &Digest) -> bool {
+        let mut terms = self.filter.terms.iter();
+        let needs_id = terms.any(|term| matches!(term, Term::EventId(_) | Term::RequestId(_)));
+        let is_within_times = self.times.union(digest.times) == self.times;
+        is_within_times && !needs_id
     }
 
     /// Returns false only if no record of the block matches.

@@ -9,10 +9,10 @@ use meridian_model::Timestamp;
 
 use super::filter::Query;
 use super::reader::{Files, at};
-use super::{Filter, Found, Page, Rest, SearchError, TrailReader};
+use super::{Counts, Filter, Found, Page, Rest, SearchError, TrailReader};
 use crate::blocks::{Block, Record};
 use crate::files::Extent;
-use crate::index::Entry;
+use crate::index::{Digest, Entry, Tally};
 use crate::source::Source;
 
 impl TrailReader {
@@ -37,6 +37,23 @@ impl TrailReader {
         Ok(Page { gaps: self.gaps(&mut files, query.times)?, ..page })
     }
 
+    /// Like [`Self::search`], but counts the matching records. The page has none of them.
+    ///
+    /// # Errors
+    /// [`SearchError`] if a part of the trail that has to be read is unreadable or damaged.
+    pub fn count(
+        &self,
+        filter: &Filter,
+        before: Option<u64>,
+    ) -> Result<(Page, Counts), SearchError> {
+        let mut files = self.open_files()?;
+        let query = Query::new(filter);
+        let mut search = Search::new(self, &query, before, Wanted::Counts);
+        let rest = search.until_limit(&mut files)?;
+        let gaps = self.gaps(&mut files, query.times)?;
+        Ok((Page { found: Vec::new(), rest, gaps }, search.counts))
+    }
+
     /// Searches like [`Self::search`], but doesn't look for gaps.
     pub(super) fn search_files(
         &self,
@@ -45,26 +62,25 @@ impl TrailReader {
         before: Option<u64>,
         limit: usize,
     ) -> Result<Page, SearchError> {
-        let mut search = Search {
-            reader: self,
-            query,
-            limit,
-            found: Vec::new(),
-            found_bytes: 0,
-            read_bytes: 0,
-            filter_bytes: 0,
-            rest: Rest { before: before.unwrap_or(u64::MAX), time: Timestamp::default() },
-        };
-        let has_rest = search.run(files)?.is_break() && search.rest.before > 1;
-        Ok(Page { found: search.found, rest: has_rest.then_some(search.rest), gaps: Vec::new() })
+        let mut search = Search::new(self, query, before, Wanted::Records { limit });
+        let rest = search.until_limit(files)?;
+        Ok(Page { found: search.found, rest, gaps: Vec::new() })
     }
+}
+
+/// What a search does with the records that match.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    Records { limit: usize },
+    Counts,
 }
 
 /// One call of a search. Its methods return a break when a limit is reached.
 struct Search<'a> {
     reader: &'a TrailReader,
     query: &'a Query<'a>,
-    limit: usize,
+    wanted: Wanted,
+    counts: Counts,
     found: Vec<Found>,
     found_bytes: usize,
     read_bytes: u64,
@@ -74,7 +90,32 @@ struct Search<'a> {
 
 type Flow = Result<ControlFlow<()>, SearchError>;
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    fn new(
+        reader: &'a TrailReader,
+        query: &'a Query<'a>,
+        before: Option<u64>,
+        wanted: Wanted,
+    ) -> Self {
+        Self {
+            reader,
+            query,
+            wanted,
+            counts: Counts::default(),
+            found: Vec::new(),
+            found_bytes: 0,
+            read_bytes: 0,
+            filter_bytes: 0,
+            rest: Rest { before: before.unwrap_or(u64::MAX), time: Timestamp::default() },
+        }
+    }
+
+    /// Searches, and returns the part of the trail that is left.
+    fn until_limit(&mut self, files: &mut Files) -> Result<Option<Rest>, SearchError> {
+        let has_rest = self.run(files)?.is_break() && self.rest.before > 1;
+        Ok(has_rest.then_some(self.rest))
+    }
+
     fn run(&mut self, Files { closed, current }: &mut Files) -> Flow {
         let reader = self.reader;
         if self.file(current)?.is_break() {
@@ -111,9 +152,14 @@ impl Search<'_> {
             block.first() <= block.last() && block.first() < self.rest.before
         });
         while let Some(entry) = entries.pop() {
-            if let Some(digest) = entry.digest.filter(|digest| !self.query.may_match(digest)) {
+            if let Some(digest) = &entry.digest
+                && (!self.query.may_match(digest) || self.add_tallies(&entry.block, digest))
+            {
                 self.filter_bytes += size_of_val(digest.words());
                 self.rest = Rest { before: entry.block.first(), time: digest.first_time };
+                if self.is_full() {
+                    return Ok(ControlFlow::Break(()));
+                }
                 continue;
             }
             let is_too_much = self.read_bytes + source.cost(&entry.block) > READ_BYTES_MAX;
@@ -129,6 +175,35 @@ impl Search<'_> {
             }
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// Counts the matches in `block` without reading it. Returns false if that isn't possible.
+    fn add_tallies(&mut self, block: &Block, digest: &Digest) -> bool {
+        // An earlier page may have ended within the block.
+        let is_untouched = block.last() < self.rest.before;
+        let is_possible = self.wanted == Wanted::Counts
+            && is_untouched
+            && self.query.is_decided_by_tallies(digest);
+        if !is_possible {
+            return false;
+        }
+        let Some((kinds, bytes)) = digest.tallies.kinds() else { return false };
+        self.read_bytes += bytes as u64;
+        for (kind, tally) in kinds {
+            if self.query.matches_at_any_time(&kind) {
+                self.counts.add_kind(&kind, tally);
+            }
+        }
+        true
+    }
+
+    fn is_full(&self) -> bool {
+        match self.wanted {
+            Wanted::Records { limit } => {
+                self.found.len() >= limit.max(1) || self.found_bytes >= FOUND_BYTES_MAX
+            }
+            Wanted::Counts => self.counts.tallies().len() >= TALLIES_MAX,
+        }
     }
 
     /// Moves the next blocks that may match from `entries` to `batch`, as long as they are in the
@@ -171,13 +246,19 @@ impl Search<'_> {
         if !self.query.matches(record) {
             return ControlFlow::Continue(());
         }
-        self.found_bytes += record.text.len();
-        self.found.push(Found::of(record));
-        let is_full = self.found.len() >= self.limit || self.found_bytes >= FOUND_BYTES_MAX;
-        if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        match self.wanted {
+            Wanted::Records { .. } => {
+                self.found_bytes += record.text.len();
+                self.found.push(Found::of(record));
+            }
+            Wanted::Counts => self.counts.add_kind(&record.fields, Tally::one(record.time)),
+        }
+        if self.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 
+/// Keeps a page of counts about as small as one of records.
+const TALLIES_MAX: usize = 1_000;
 /// Limits the time of a call to a fraction of a second.
 const READ_BYTES_MAX: u64 = 64 << 20;
 /// The Bloom filters of about 40 GB of records.

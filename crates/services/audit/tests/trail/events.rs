@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use meridian_audit::record::{EVENT_SOURCE_KMS, RESOURCE_KEY};
-use meridian_audit::search::{Filter, GapPeriod, SearchError, Term};
+use meridian_audit::search::{Counts, Filter, GapPeriod, SearchError, Term};
 use meridian_audit::{
     AuditRecord, EventType, IdentityType, JsonText, RecordedError, Resource, SourceAddress, Trail,
     TrailConfig, TrailReader, UserIdentity,
@@ -117,6 +117,22 @@ pub(crate) fn wait_for_compression(directory: &Path, count: usize) {
         let compressed = all.iter().filter(|path| path.extension().unwrap() == "gz");
         compressed.count() == count && all.len() == count + 1
     });
+}
+
+/// The counts on all pages.
+pub(crate) fn count(reader: &TrailReader, filter: &Filter) -> Result<Counts, SearchError> {
+    let mut all = Counts::default();
+    let mut before = None;
+    loop {
+        let (page, counts) = reader.count(filter, before)?;
+        all.add(counts);
+        let Some(rest) = page.rest else { return Ok(all) };
+        before = Some(rest.before);
+    }
+}
+
+pub(crate) fn total(counts: &Counts) -> u64 {
+    counts.tallies().values().map(|tally| tally.count).sum()
 }
 
 /// The sequence numbers on all pages of a search.

@@ -8,7 +8,9 @@ use meridian_model::Timestamp;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::events::{ACCOUNT, Event, arn, find, maintained, of_key, wait_for_indexes};
+use crate::events::{
+    ACCOUNT, Event, arn, count, find, maintained, of_key, total, wait_for_indexes,
+};
 use crate::support::config;
 
 const ALICE: &str = "arn:aws:iam::111122223333:user/alice";
@@ -120,6 +122,8 @@ async fn filters_find_the_same_records_with_and_without_an_index() {
         for (filter, expected) in cases() {
             let sent = postcard::from_bytes(&postcard::to_stdvec(&filter).unwrap()).unwrap();
             assert_eq!(find(&trail.reader(), &sent, 2).unwrap(), expected, "{filter:?}");
+            let counts = count(&trail.reader(), &sent).unwrap();
+            assert_eq!(total(&counts), expected.len() as u64, "{filter:?}");
         }
     }
 }
@@ -164,4 +168,22 @@ async fn a_call_reads_and_returns_a_limited_number_of_bytes() {
     let everything = Filter { includes_internal: true, ..Filter::default() };
     let page = trail.reader().search(&everything, None, 100).unwrap();
     assert_eq!((page.found.len(), page.rest.unwrap().before), (4, 63));
+}
+
+#[tokio::test]
+async fn every_caller_is_counted_once_although_a_page_ends_within_a_block() {
+    let directory = tempfile::tempdir().unwrap();
+    let trail = Trail::open(maintained(directory.path(), 1 << 30)).unwrap();
+    let callers: Vec<String> = (0..1_200).map(|number| format!("{ALICE}{number}")).collect();
+    for (caller, second) in callers.iter().chain(&callers[..1]).zip(1..) {
+        let identity = UserIdentity { arn: Some(caller), ..UserIdentity::default() };
+        Event { identity, second, ..Event::using("one") }.write(&trail).await;
+    }
+    let reader = trail.reader();
+    assert!(reader.count(&of_key("one"), None).unwrap().0.rest.is_some());
+    let counts = count(&reader, &of_key("one")).unwrap();
+    assert_eq!((counts.tallies().len(), total(&counts)), (1_200, 1_201));
+    let (call, tally) = counts.tallies().first_key_value().unwrap();
+    assert_eq!((call.principal.as_ref(), &*call.operation), (Some(&callers[0]), "Encrypt"));
+    assert_eq!((tally.count, tally.last), (2, Timestamp::from_millis(1_201_000)));
 }

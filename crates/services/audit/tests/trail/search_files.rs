@@ -14,7 +14,8 @@ use meridian_audit::{Trail, TrailConfig};
 use meridian_model::Timestamp;
 
 use crate::events::{
-    Event, find, follow, gap_bounds, maintained, of_key, wait_for_compression, wait_for_indexes,
+    Event, count, find, follow, gap_bounds, maintained, of_key, total, wait_for_compression,
+    wait_for_indexes,
 };
 use crate::support::{config, files, wait_for};
 
@@ -34,6 +35,13 @@ fn check_blocks(trail: &Trail) {
     assert_eq!(find(&reader, &of_key("rare"), 1).unwrap(), [11, 2]);
     assert_eq!(find(&reader, &of_key("common"), 7).unwrap(), [12, 10, 9, 8, 7, 6, 5, 4, 3, 1]);
     assert_eq!(follow(&reader, 6, 1_000_000), [7, 8, 9, 10, 11, 12]);
+    // Each end of the range falls into every block, and between blocks.
+    for second in 1..=12 {
+        let time = Some(Timestamp::from_millis(second * 1_000));
+        let since = count(&reader, &Filter { since: time, ..Filter::default() }).unwrap();
+        let until = count(&reader, &Filter { until: time, ..Filter::default() }).unwrap();
+        assert_eq!((total(&since), total(&until)), (13 - second, second));
+    }
 }
 
 /// Writes `count` short records, and closes the trail.
@@ -130,6 +138,7 @@ async fn blocks_of_the_open_file_are_skipped_by_value_and_by_time() {
     let late = Filter { since: Some(Timestamp::from_millis(11_000)), ..Filter::default() };
     assert_eq!(find(&reader, &late, 9).unwrap(), [14, 13, 12, 11]);
     assert!(is_damaged(&find(&reader, &of_key("common"), 99)));
+    assert_eq!(total(&count(&reader, &of_key("common")).unwrap()), 12, "it reads only tallies");
 }
 
 #[tokio::test]

@@ -53,7 +53,6 @@ impl Admin {
     ) -> Result<Response, Rejected> {
         let (account, change) = match request.clone() {
             ManageAccounts::List(account) => {
-                self.node.await_current_state().await?;
                 // An account that was changed by mistake must remain visible.
                 let listed = self.node.state().identities().accounts();
                 if let Some(unlisted) = account.filter(|account| !listed.contains(account)) {

@@ -31,8 +31,10 @@ impl Admin {
         self.require_linked(to).await?;
         let state = self.node.state();
         let after = after.map(parse_key_id).transpose()?;
-        let mut keys = returnable(&state).filter_map(|(role, region)| match role {
-            Role::Primary(key_id) if region == to && Some(*key_id) > after => Some(*key_id),
+        let mut keys = state.former_owners().filter_map(|(role, region)| match role {
+            Role::Primary(key_id) if Some(*key_id) > after && region == to => {
+                is_member(&state, *key_id, to).then_some(*key_id)
+            }
             Role::Primary(_) | Role::IdentityHome => None,
         });
         let page: Vec<KeyId> = keys.by_ref().take(KEYS_PER_PAGE).collect();
@@ -98,11 +100,13 @@ impl Admin {
 fn returnable(state: &RegionState) -> impl Iterator<Item = &(Role, Region)> {
     state.former_owners().filter(|(role, region)| match role {
         Role::IdentityHome => state.is_region(region),
-        Role::Primary(key_id) => {
-            let set = state.key(*key_id).and_then(|key| key.multi_region.as_ref());
-            set.is_some_and(|set| set.regions().any(|member| member == region))
-        }
+        Role::Primary(key_id) => is_member(state, *key_id, region),
     })
+}
+
+fn is_member(state: &RegionState, key_id: KeyId, region: &Region) -> bool {
+    let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
+    set.is_some_and(|set| set.regions().any(|member| member == region))
 }
 
 pub(super) fn taken_over(state: &RegionState) -> BTreeMap<Region, TakenOver> {

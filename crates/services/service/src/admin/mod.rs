@@ -98,6 +98,18 @@ pub struct Admin {
     admission_obstacle: Arc<Mutex<Option<String>>>,
 }
 
+/// Returns false for the requests that operators use to examine or repair a Region without a quorum.
+const fn needs_confirmed_leader(request: &Administration) -> bool {
+    !matches!(
+        request,
+        Administration::Status { .. }
+            | Administration::ListKeyRecords { .. }
+            | Administration::TransferLeader { .. }
+            | Administration::AddNode { .. }
+            | Administration::RemoveNode { .. }
+    )
+}
+
 impl Admin {
     pub(crate) fn new(node: NodeContext, iam: Iam, monitoring: Arc<Monitoring>, kms: Kms) -> Self {
         Self {
@@ -229,6 +241,10 @@ impl Admin {
         request: &Administration,
     ) -> Result<Executed, Rejected> {
         if !self.node.is_leader() {
+            return Err(Rejected::NotLeader);
+        }
+        // A leader that was replaced may not know it yet, and would answer from an old state.
+        if needs_confirmed_leader(request) && !self.node.catch_up_before_refusal().await {
             return Err(Rejected::NotLeader);
         }
         let needs_service = !request.is_read_only()

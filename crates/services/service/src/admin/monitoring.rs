@@ -4,6 +4,7 @@ use meridian_api_types::admin::{
     AskWitnesses, AuditPage, ManageQuotas, PendingQuota, QuotaStatus, Quotas, Response,
     SearchAudit, Testimony,
 };
+use meridian_audit::search::Term;
 use meridian_identity::ClaimedCredentials;
 use meridian_model::{AccountId, NodeId, ServiceError};
 use meridian_monitoring::quotas::requests::{self, requested};
@@ -20,17 +21,30 @@ impl Admin {
         search: &SearchAudit,
     ) -> Result<Response, ServiceError> {
         let mut filter = search.filter.clone();
+        let names_key = filter.terms.iter().any(|term| matches!(term, Term::Key(_)));
+        if names_key && search.positions.is_none() {
+            // Another node may just have created the key or alias. Without a leader, this node's
+            // state has to do.
+            self.node.catch_up_before_refusal().await;
+        }
         let (key, state) = (self.monitoring.resolve_keys(&mut filter)?, self.node.state());
         let is_key_unknown = key.is_some_and(|key| state.key(key).is_none());
         let last_use =
             key.and_then(|key| state.last_use(key)).map(|it| (it.operation.to_string(), it.at));
-        let (merged, missing) = self
-            .monitoring
-            .search_trails(None, &filter, search.positions.as_ref(), search.limit, None)
-            .await?;
+        let positions = search.positions.as_ref();
+        let (merged, missing, counts) = if search.is_count {
+            let (merged, missing, counts) =
+                self.monitoring.count_in_trails(&filter, positions).await?;
+            (merged, missing, Some(counts))
+        } else {
+            let (merged, missing) =
+                self.monitoring.search_trails(None, &filter, positions, search.limit, None).await?;
+            (merged, missing, None)
+        };
         let records = merged.found.into_iter().map(|(node, found)| (node, found.record)).collect();
         Ok(Response::AuditPage(AuditPage {
             records,
+            counts,
             positions: merged.positions,
             missing,
             gaps: merged.gaps,

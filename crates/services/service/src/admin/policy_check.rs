@@ -14,7 +14,7 @@ use crate::admin::Admin;
 use crate::admin::policy_mistakes::unknown_actions;
 use crate::authorization::conditions::table::{self, Sources, Supply};
 use crate::authorization::principals::unpin_principals;
-use crate::authorization::simulation::simulate;
+use crate::authorization::simulation::{Explained, simulate_with};
 
 impl Admin {
     /// Parses every stored policy again. Runs on a worker thread, because it may take long.
@@ -100,7 +100,8 @@ fn is_locked_out(state: &Arc<RegionState>, key: &KeyRecord) -> bool {
             key: Some(state.key_arn(key).to_string()),
             ..Simulation::default()
         };
-        simulate(state, &simulation, state.clock()).is_ok_and(|simulated| simulated.allowed)
+        simulate_with(state, &simulation, state.clock(), Explained::Candidates)
+            .is_ok_and(|simulated| simulated.allowed)
     };
     !may_change(&root) && !policy.named_arns().any(may_change)
 }

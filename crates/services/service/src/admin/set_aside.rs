@@ -26,7 +26,7 @@ impl Admin {
         request: &ManageSetAside,
     ) -> Result<Response, Rejected> {
         match request {
-            ManageSetAside::List => self.node.await_current_state().await?,
+            ManageSetAside::List => {}
             ManageSetAside::Decide { put_back, dismiss } => {
                 let choice = SetAsideChoice { put_back: ids(put_back)?, dismiss: ids(dismiss)? };
                 if choice == SetAsideChoice::default() {

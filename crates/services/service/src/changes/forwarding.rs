@@ -20,7 +20,7 @@ use crate::audit_context::AuditContext;
 use crate::changes::plan::{ChangeResponse, LeaderReply};
 use crate::changes::signed_calls;
 use crate::changes::signed_calls::{Attachment, VerifiedRequest};
-use crate::node::NodeContext;
+use crate::node::{NodeContext, read_deadline};
 
 /// Maximum time that a change waits for a leader before it is refused.
 pub(crate) const LEADER_DEADLINE: Duration = Duration::from_secs(8);
@@ -190,6 +190,8 @@ impl NodeContext {
             match reply {
                 LeaderReply::Done(written) => {
                     *audit_context = written.audit_context;
+                    // A slow change, such as a new RSA key, may have used up the deadline.
+                    let deadline = deadline.max(read_deadline());
                     let applied = self.group().wait_applied(written.log_index, deadline).await;
                     applied.map_err(|_| ServiceError::outcome_unknown())?;
                     return Ok((written.body, written.elements));

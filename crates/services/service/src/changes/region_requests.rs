@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use meridian_identity::CallContext;
 use meridian_model::{AccountId, KeyId, Partition, Region, ServiceError};
 use meridian_replication::AskError;
@@ -55,6 +56,11 @@ pub(crate) enum RegionRequest {
 }
 
 impl RegionRequest {
+    /// Encodes this request, followed by the client's signed one.
+    pub(crate) fn encode(&self, context: Option<&CallContext>) -> Bytes {
+        signed_calls::encode(self, context.and_then(Attachment::of).as_ref()).into()
+    }
+
     /// Returns the request of the client that led to this one, if there is one.
     pub(crate) fn call(&self) -> Option<&ForwardedCall> {
         match self {
@@ -75,27 +81,26 @@ impl NodeContext {
         question: &RegionRequest,
         context: Option<&CallContext>,
     ) -> Result<(), ServiceError> {
-        let payload = signed_calls::encode(question, context.and_then(Attachment::of).as_ref());
+        let payload = question.encode(context);
         let replicator =
             self.replicator().ok_or_else(|| ServiceError::unknown_region(region.as_str()))?;
-        let answer =
-            replicator.ask(region, payload.into(), ASK_DEADLINE).await.map_err(|error| {
-                match error {
-                    AskError::UnknownRegion(_) => {
-                        return ServiceError::unknown_region(region.as_str());
-                    }
-                    AskError::TooLong(_) => {
-                        return ServiceError::signed_request_too_long();
-                    }
-                    AskError::TooOld(_) => return ServiceError::old_region(region),
-                    AskError::Unreachable { .. } => {}
+        let answer = replicator.ask(region, payload, ASK_DEADLINE).await.map_err(|error| {
+            match error {
+                AskError::UnknownRegion(_) => {
+                    return ServiceError::unknown_region(region.as_str());
                 }
-                tracing::warn!(
-                    %region, error = &error as &dyn std::error::Error,
-                    "a Region did not respond to a request"
-                );
-                ServiceError::unreachable_region(region)
-            })?;
+                AskError::TooLong(_) => {
+                    return ServiceError::signed_request_too_long();
+                }
+                AskError::TooOld(_) => return ServiceError::old_region(region),
+                AskError::Unreachable { .. } => {}
+            }
+            tracing::warn!(
+                %region, error = &error as &dyn std::error::Error,
+                "a Region did not respond to a request"
+            );
+            ServiceError::unreachable_region(region)
+        })?;
         postcard::from_bytes::<Answer>(&answer).map_err(|_| ServiceError::internal())?
     }
 }

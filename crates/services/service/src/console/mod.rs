@@ -234,6 +234,7 @@ impl ConsoleBackend {
         let reason = || "it didn't respond in time, or can't read its audit trail".to_owned();
         Ok(AuditPage {
             records: merged.found.into_iter().map(|(node, found)| (node, found.record)).collect(),
+            counts: None,
             positions: merged.positions,
             missing: missing.into_keys().map(|node| (node, reason())).collect(),
             gaps: merged.gaps,

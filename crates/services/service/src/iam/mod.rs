@@ -49,13 +49,13 @@ use tokio_util::sync::CancellationToken;
 
 use futures::FutureExt;
 use meridian_aws_protocol::query::{
-    ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError,
+    ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError, StsRequest,
 };
 use meridian_identity::{CallContext, Caller};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
-use meridian_system::workload::await_share;
+use meridian_system::workload::{Budget, await_share};
 use tokio::sync::Semaphore;
 
 use crate::audit_context::AuditContext;
@@ -72,6 +72,14 @@ use crate::queries::unless_abandoned;
 /// Maximum number of concurrent requests for service-linked roles. While the home Region of
 /// identities is unreachable, each one runs until its timeout.
 const ROLE_REQUESTS_MAX: usize = 64;
+
+/// Returns whether a call changes nothing, and costs less than a switch of threads would.
+fn is_lookup(call: &QueryCall) -> bool {
+    match call {
+        QueryCall::Iam(call) => reads::is_lookup(&call.request),
+        QueryCall::Sts(call) => call.request == StsRequest::GetCallerIdentity,
+    }
+}
 
 /// IAM and STS on one node.
 #[derive(Clone, Debug)]
@@ -90,8 +98,8 @@ impl Iam {
     /// Serves one authenticated request to IAM or STS: authorizes, executes and records it. Returns
     /// the output of the action.
     ///
-    /// The task continues if the client disconnects, so that every committed change is also
-    /// recorded.
+    /// Anything but a lookup runs in a task that continues if the client disconnects, so that every
+    /// committed change is also recorded.
     ///
     /// # Errors
     /// The errors of IAM and STS.
@@ -103,12 +111,18 @@ impl Iam {
         form: Form,
     ) -> BoxFuture<'_, Result<ActionOutput, QueryError>> {
         Box::pin(async move {
+            let call = QueryCall::read(service, &form);
+            let stays_here = call.as_ref().is_ok_and(is_lookup);
             let iam = self.clone();
             let client_left = CancellationToken::new();
             let _on_drop = client_left.clone().drop_guard();
-            let task = self.node.detach(async move {
-                iam.query_and_record(&context, service, &form, &client_left).await
+            let answer = Box::pin(async move {
+                iam.query_and_record(&context, service, &form, call, &client_left).await
             });
+            if stays_here {
+                return answer.await;
+            }
+            let task = self.node.detach(answer);
             task.await.unwrap_or_else(|panic| {
                 tracing::error!(
                     %panic,
@@ -124,6 +138,7 @@ impl Iam {
         context: &CallContext,
         service: meridian_aws_protocol::sigv4::Service,
         form: &Form,
+        call: Result<QueryCall, QueryError>,
         client_left: &CancellationToken,
     ) -> Result<ActionOutput, QueryError> {
         self.node.ring()?; // a sealed node refuses every request
@@ -133,7 +148,6 @@ impl Iam {
             &context.caller,
             meridian_aws_protocol::query::is_read_only(form.action()),
         )?;
-        let call = QueryCall::read(service, form);
         if let Err(error) = &call
             && matches!(error.code, QueryCode::InvalidAction | QueryCode::UnsupportedOperation)
         {
@@ -175,13 +189,27 @@ impl Iam {
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
         self.node.await_current_state().await?;
-        let read = self.node.query(self, context, move |iam, context, budget| {
-            let authority = iam.authority(context)?;
-            Ok((reads::answer(&authority, &call, budget), authority.is_denied_by_endpoint_alone()))
-        });
-        let (answer, is_unrecorded) = read.await?;
+        let (answer, is_unrecorded) = if reads::is_lookup(&call.request) {
+            await_share().await?;
+            self.read(context, &call, &Budget::default())?
+        } else {
+            self.node
+                .query(self, context, move |iam, context, budget| iam.read(context, &call, budget))
+                .await?
+        };
         audit_context.is_unrecorded = is_unrecorded;
         answer
+    }
+
+    /// Returns the answer to a read, and whether it gets no audit record.
+    fn read(
+        &self,
+        context: &CallContext,
+        call: &IamCall,
+        budget: &Budget,
+    ) -> Result<(Result<ActionOutput, ServiceError>, bool), ServiceError> {
+        let authority = self.authority(context)?;
+        Ok((reads::answer(&authority, call, budget), authority.is_denied_by_endpoint_alone()))
     }
 
     /// Returns the authority for a request, on the newest state of this node.

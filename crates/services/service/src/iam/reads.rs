@@ -21,6 +21,22 @@ use crate::iam::request_conditions::RequestConditions;
 use crate::iam::{managed_policies, response_members, service_linked_roles};
 use crate::pages;
 
+/// Returns whether a request reads a single user, role or policy, whose size is limited.
+pub(super) const fn is_lookup(request: &IamRequest) -> bool {
+    matches!(
+        request,
+        IamRequest::Get { .. }
+            | IamRequest::GetInlinePolicy { .. }
+            | IamRequest::GetPolicyVersion { .. }
+            | IamRequest::ListAccessKeys { .. }
+            | IamRequest::ListAttached { .. }
+            | IamRequest::ListGroupsForUser { .. }
+            | IamRequest::ListInlinePolicies { .. }
+            | IamRequest::ListPolicyVersions { .. }
+            | IamRequest::ListTags { .. }
+    )
+}
+
 /// Executes a request that changes nothing.
 pub(super) fn answer(
     authority: &Authority<'_>,

@@ -19,7 +19,9 @@ use crate::authorization::caller_policies::{CallerPolicies, PolicyNames, princip
 use crate::authorization::conditions::global::Global;
 use crate::authorization::service_calls::lacks_mfa_for_iam;
 use crate::authorization::set_aside::Overlay;
-use crate::authorization::simulation::{caller, context_of, explain_with, simulate};
+use crate::authorization::simulation::{
+    Explained, caller, context_of, explain_with, simulate_with,
+};
 use crate::iam::Iam;
 use crate::iam::authority::Authority;
 use crate::iam::reads::Reader;
@@ -378,7 +380,10 @@ impl Reader<'_> {
             endpoint_policy: None,
             context: request.context.clone(),
         };
-        simulate(&self.authority.state, &simulation, self.authority.now).ok()?.decisions.pop()
+        simulate_with(&self.authority.state, &simulation, self.authority.now, Explained::Candidates)
+            .ok()?
+            .decisions
+            .pop()
     }
 
     fn with_policies(

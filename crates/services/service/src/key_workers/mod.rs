@@ -4,8 +4,11 @@
 //! | threads | work | queue per account | when it is full |
 //! |---|---|---|---|
 //! | one per processor | private operations, preparing RSA keys: up to some milliseconds each | 1,024 | `ThrottlingException` |
-//! | one per two processors | RSA keys that a request waits for: up to some seconds each | 16 | `ThrottlingException` |
+//! | one per processor | RSA keys that a request waits for: up to some seconds each | 16 | `ThrottlingException` |
 //! | one, at the lowest priority | RSA keys for the pool | | |
+//!
+//! An RSA key is charged to its caller. While other accounts use keys, an account that has exceeded
+//! its CPU share gets only the pool's keys, and `ThrottlingException` if none comes in time.
 //!
 //! AWS KMS also returns `ThrottlingException` for too many RSA operations, and every SDK retries it
 //! with back-off. The error for a key that is not generated in time is
@@ -25,8 +28,9 @@ use std::{fmt, io};
 
 use meridian_crypto::{KeyMaterial, MaterialError, process};
 use meridian_model::{AccountId, KeySpec, Partition, ServiceError};
+use meridian_system::workload::Claim;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::key_ring::log_internal;
 use crate::key_workers::rsa_key_pool::{Prefill, RsaKeyPool};
@@ -40,9 +44,12 @@ const PRIVATE_OPERATIONS_QUEUED: usize = 1_024;
 /// deadline.
 const KEYS_QUEUED: usize = 16;
 
-/// Maximum time that a request waits for an RSA key. It is shorter than the timeout of a forwarded
-/// change.
-const KEY_DEADLINE: Duration = Duration::from_secs(6);
+/// Maximum time that a request waits for an RSA key. It is shorter than the 30 seconds that a
+/// forwarded change, the request timeout and the example configuration for HAProxy allow.
+const KEY_DEADLINE: Duration = Duration::from_secs(25);
+
+/// How often a caller that has exceeded its share looks for a key in the pool.
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Settings of the pool of RSA keys.
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +109,7 @@ impl KeyWorkers {
                 processors,
                 PRIVATE_OPERATIONS_QUEUED,
             )?,
-            keys: Arc::new(ThreadPool::start("rsa-keys", processors.div_ceil(2), KEYS_QUEUED)?),
+            keys: Arc::new(ThreadPool::start("rsa-keys", processors, KEYS_QUEUED)?),
             rsa_key_pool: stock,
         })
     }
@@ -127,6 +134,7 @@ impl KeyWorkers {
     pub(crate) async fn generate_for(
         &self,
         account: AccountId,
+        claim: Claim,
         partition: Partition,
         spec: KeySpec,
     ) -> Result<KeyMaterial, ServiceError> {
@@ -134,7 +142,7 @@ impl KeyWorkers {
             return KeyMaterial::generate_symmetric(partition)
                 .map_err(log_internal("generating key material"));
         }
-        self.generate(account, spec).await
+        self.generate(account, claim, spec).await
     }
 
     /// Returns new key material of any `spec` except `SYMMETRIC_DEFAULT`. RSA keys come from the
@@ -142,38 +150,61 @@ impl KeyWorkers {
     pub(crate) async fn generate(
         &self,
         account: AccountId,
+        claim: Claim,
         spec: KeySpec,
     ) -> Result<KeyMaterial, ServiceError> {
         if !RsaKeyPool::supports(spec) {
             return KeyMaterial::generate(spec).map_err(log_internal("generating key material"));
         }
-        match self.rsa_key_pool.take(spec) {
-            Some(material) => Ok(material),
-            None => self.generate_rsa(account, spec).await,
+        let made = timeout(KEY_DEADLINE, self.await_rsa_key(account, &claim, spec)).await;
+        made.unwrap_or_else(|_elapsed| {
+            claim.require_share()?;
+            Err(ServiceError::key_generation_timed_out(spec))
+        })
+    }
+
+    /// Takes a key from the pool, or generates one. A caller that has exceeded its share waits for
+    /// the pool, which is filled with CPU time that nobody else wants, or for its share to return.
+    async fn await_rsa_key(
+        &self,
+        account: AccountId,
+        claim: &Claim,
+        spec: KeySpec,
+    ) -> Result<KeyMaterial, ServiceError> {
+        loop {
+            if let Some(material) = self.rsa_key_pool.take(spec) {
+                return Ok(material);
+            }
+            if claim.require_share().is_ok()
+                && let Some(material) = self.generate_rsa(account, claim.clone(), spec).await?
+            {
+                return Ok(material);
+            }
+            sleep(LOOK_AGAIN).await;
         }
     }
 
+    /// Returns `None` if the caller has exceeded its share by the time that a thread is free.
     async fn generate_rsa(
         &self,
         account: AccountId,
+        claim: Claim,
         spec: KeySpec,
-    ) -> Result<KeyMaterial, ServiceError> {
+    ) -> Result<Option<KeyMaterial>, ServiceError> {
         let (sender, receiver) = oneshot::channel();
         let stock = Arc::clone(&self.rsa_key_pool);
         let job = move || {
-            if sender.is_closed() {
-                return;
-            }
+            // The share is checked again, because the keys queued earlier have been charged now.
+            let is_wanted = !sender.is_closed() && claim.require_share().is_ok();
+            let made = is_wanted.then(|| claim.measure(|| KeyMaterial::generate(spec)));
             // A key whose caller timed out goes to the pool.
-            if let Err(Ok(unclaimed)) = sender.send(KeyMaterial::generate(spec)) {
+            if let Err(Some(Ok(unclaimed))) = sender.send(made) {
                 stock.put(unclaimed);
             }
         };
         self.keys.submit(account, Box::new(job)).map_err(throttled)?;
-        let made = timeout(KEY_DEADLINE, receiver)
-            .await
-            .map_err(|_elapsed| ServiceError::key_generation_timed_out(spec))?;
-        made.map_err(|_| ServiceError::internal())?.map_err(log_internal("generating key material"))
+        let made = receiver.await.map_err(|_| ServiceError::internal())?;
+        made.transpose().map_err(log_internal("generating key material"))
     }
 
     /// Returns the number of ready keys of `spec`.
@@ -204,12 +235,17 @@ fn throttled(_: QueueFull) -> ServiceError {
 #[cfg(test)]
 mod tests {
     use meridian_model::ErrorCode;
+    use meridian_system::workload::{Lane, Workload};
     use parking_lot::Mutex;
 
     use super::*;
 
     fn account() -> AccountId {
         "111122223333".parse().expect("valid")
+    }
+
+    fn claim() -> Claim {
+        Workload::default().claim(account(), Lane::KeyGeneration, "user")
     }
 
     const NOTHING_AHEAD: KeyWorkersConfig =
@@ -223,11 +259,14 @@ mod tests {
             key_workers.run(account(), || std::thread::current().id()).await.expect("not full");
         assert_ne!(here, there);
         for spec in [KeySpec::Rsa2048, KeySpec::EccNistP256, KeySpec::Hmac224] {
-            assert_eq!(key_workers.generate(account(), spec).await.expect("made").spec(), spec);
+            assert_eq!(
+                key_workers.generate(account(), claim(), spec).await.expect("made").spec(),
+                spec
+            );
         }
         for (partition, len) in [(Partition::Aws, 32), (Partition::AwsCn, 16)] {
             let material = key_workers
-                .generate_for(account(), partition, KeySpec::SymmetricDefault)
+                .generate_for(account(), claim(), partition, KeySpec::SymmetricDefault)
                 .await
                 .expect("made");
             assert_eq!(
@@ -235,6 +274,33 @@ mod tests {
                 (KeySpec::SymmetricDefault, 1 + len)
             );
         }
+    }
+
+    #[tokio::test]
+    async fn rsa_keys_beyond_the_share_come_from_the_pool_while_others_use_keys() {
+        let config = KeyWorkersConfig { rsa_keys_ahead: 1, filling: Prefill::OnDemand };
+        let (release, released) = std::sync::mpsc::channel::<KeyMaterial>();
+        let held_up = move |_| released.recv().or_else(|_| KeyMaterial::generate(KeySpec::Hmac256));
+        let key_workers = KeyWorkers::start_refilling_with(config, held_up).expect("threads");
+        let workload = Workload::default();
+        let claim = workload.claim(account(), Lane::KeyGeneration, "user");
+        claim.charge(Duration::from_mins(1));
+        let alone = key_workers.generate(account(), claim.clone(), KeySpec::Rsa2048).await;
+
+        let later = std::time::Instant::now() + Duration::from_mins(10);
+        workload.note_key_use("444455556666".parse().expect("valid"), later);
+        claim.charge(Duration::from_mins(1));
+        tokio::time::pause();
+        let refused = key_workers.generate(account(), claim.clone(), KeySpec::Rsa2048).await;
+        assert_eq!(refused.expect_err("the pool stays empty").code, ErrorCode::Throttling);
+        key_workers.generate(account(), claim.clone(), KeySpec::EccNistP256).await.expect("cheap");
+
+        let mut waiting = std::pin::pin!(key_workers.generate(account(), claim, KeySpec::Rsa2048));
+        assert!(futures::poll!(&mut waiting).is_pending());
+        key_workers.rsa_key_pool.put(alone.expect("nobody else used keys"));
+        waiting.await.expect("the pool has a key now");
+        key_workers.stop();
+        drop(release);
     }
 
     #[tokio::test]

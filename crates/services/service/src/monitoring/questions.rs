@@ -52,6 +52,8 @@ pub(super) enum Question {
     FormerMembers(Vec<NodeId>),
     /// Only a node that serves clients answers, with the Regions that it hasn't caught up with.
     Serving,
+    /// For an operator. The answer is a `Result<(Page, Counts), String>`.
+    Count { filter: Filter, before: Option<u64> },
 }
 
 /// Answers the questions of the other nodes.
@@ -104,6 +106,9 @@ impl Monitoring {
         match question {
             Question::Search { filter, before, limit, principal } => {
                 encoded(&self.search_own_trail(filter, before, limit, principal).await)
+            }
+            Question::Count { filter, before } => {
+                encoded(&self.count_in_own_trail(filter, before).await)
             }
             Question::Metrics(cursors) => {
                 let read = move |service: &Self| {

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_audit::search::{Filter, Merged, Page, Term, merge};
+use meridian_audit::search::{
+    Counts, Filter, GapPeriod, Merged, Page, SearchError, Term, TrailReader, merge,
+};
 use meridian_identity::Caller;
 use meridian_model::{AccountId, ErrorCode, KeyId, NodeId, ServiceError};
 use meridian_monitoring::audit_search::Lookup;
 use meridian_state::RegionState;
-use meridian_system::workload::{Lane, Overload};
+use meridian_system::workload::{Claim, Lane, Overload};
 use serde_json::Value;
 
 use crate::monitoring::Monitoring;
@@ -83,36 +85,67 @@ impl Monitoring {
         };
         let limit = limit.clamp(1, RECORDS_MAX);
         let own = self.node.group().name().node;
-        let mut members = self.node.group().other_members();
-        members.push(own);
-        let has_more = |node: &NodeId| positions.is_none_or(|known| known.contains_key(&node.0));
-        let asked = members.iter().copied().filter(has_more).map(|node| {
-            let before = positions.and_then(|positions| positions.get(&node.0)).copied();
+        let asked = self.nodes_to_search(positions).into_iter().map(|(node, before)| {
             let principal = caller.map(|caller| caller.name_for_limits().to_owned());
             let question = Question::Search { filter: filter.clone(), before, limit, principal };
             let time = time_for_others.filter(|_| node != own).unwrap_or(SEARCH_TIME);
-            async move { (node.0, self.ask::<Result<Page, String>>(node, question, time).await) }
+            async move { (node, self.ask::<Result<Page, String>>(node, question, time).await) }
         });
+        let members = self.members();
         let former =
             self.former_members(&members, filter, time_for_others.unwrap_or(FORMER_MEMBERS_TIME));
         let (answers, former) = tokio::join!(join_all(asked), former);
-        // The trail of a former member is a gap from its beginning to its end.
-        let as_page = |gap| Page { gaps: vec![gap], ..Page::default() };
-        let mut pages: BTreeMap<_, _> =
-            former.into_iter().map(|(node, gap)| (node.0, as_page(gap))).collect();
-        let mut missing = BTreeMap::new();
+        combine(answers, former, positions, limit)
+    }
+
+    /// Like [`Self::search_trails`] for an operator, but counts the records instead.
+    pub(crate) async fn count_in_trails(
+        &self,
+        filter: &Filter,
+        positions: Option<&BTreeMap<u64, u64>>,
+    ) -> Result<(Merged, BTreeMap<u64, String>, Counts), ServiceError> {
+        let asked = self.nodes_to_search(positions).into_iter().map(async |(node, before)| {
+            let question = Question::Count { filter: filter.clone(), before };
+            (node, self.ask::<Result<(Page, Counts), String>>(node, question, SEARCH_TIME).await)
+        });
+        let members = self.members();
+        let former = self.former_members(&members, filter, FORMER_MEMBERS_TIME);
+        let (answers, former) = tokio::join!(join_all(asked), former);
+        let mut counts = Counts::default();
+        let mut pages = Vec::new();
         for (node, answer) in answers {
-            match answer.unwrap_or_else(|| Err("it isn't responding".to_owned())) {
-                Ok(page) => drop(pages.insert(node, page)),
-                Err(reason) if reason == Overload::Busy.to_string() => {
-                    return Err(Overload::Busy.into());
+            let page = match answer {
+                Some(Ok((page, of_node))) => {
+                    counts.add(of_node);
+                    Ok(page)
                 }
-                Err(reason) => drop(missing.insert(node, reason)),
+                Some(Err(reason)) => Err(reason),
+                None => Err("it isn't responding, or hasn't been upgraded yet".to_owned()),
+            };
+            pages.push((node, Some(page)));
+        }
+        let (merged, missing) = combine(pages, former, positions, RECORDS_MAX)?;
+        Ok((merged, missing, counts))
+    }
+
+    fn members(&self) -> Vec<NodeId> {
+        let mut members = self.node.group().other_members();
+        members.push(self.node.group().name().node);
+        members
+    }
+
+    /// Returns the members that have more records, each with the record before which it continues.
+    fn nodes_to_search(
+        &self,
+        positions: Option<&BTreeMap<u64, u64>>,
+    ) -> Vec<(NodeId, Option<u64>)> {
+        let members = self.members().into_iter();
+        match positions {
+            None => members.map(|node| (node, None)).collect(),
+            Some(known) => {
+                members.filter_map(|node| Some((node, Some(*known.get(&node.0)?)))).collect()
             }
         }
-        let mut positions = positions.cloned().unwrap_or_default();
-        positions.retain(|node, _| pages.contains_key(node));
-        Ok((merge(pages, &positions, limit), missing))
     }
 
     pub(super) async fn search_own_trail(
@@ -122,14 +155,32 @@ impl Monitoring {
         limit: usize,
         principal: Option<String>,
     ) -> Result<Page, String> {
-        self.check_own_disk_for_search().await?;
         let workload = self.node.workload();
         let claim = match filter.account.zip(principal) {
             Some((account, principal)) => workload.claim(account, Lane::Queries, &principal),
             None => workload.region_claim(Lane::Queries, "search"),
         };
+        let limit = limit.min(RECORDS_MAX);
+        self.read_own_trail(&claim, move |reader| reader.search(&filter, before, limit)).await
+    }
+
+    pub(super) async fn count_in_own_trail(
+        &self,
+        filter: Filter,
+        before: Option<u64>,
+    ) -> Result<(Page, Counts), String> {
+        let claim = self.node.workload().region_claim(Lane::Queries, "search");
+        self.read_own_trail(&claim, move |reader| reader.count(&filter, before)).await
+    }
+
+    async fn read_own_trail<T: Send + 'static>(
+        &self,
+        claim: &Claim,
+        read: impl FnOnce(&TrailReader) -> Result<T, SearchError> + Send + 'static,
+    ) -> Result<T, String> {
+        self.check_own_disk_for_search().await?;
         let reader = self.node.trail().reader().clone();
-        let search = claim.run(move |_| Ok(reader.search(&filter, before, limit.min(RECORDS_MAX))));
+        let search = claim.run(move |_| Ok(read(&reader)));
         search.await.map_err(|error| error.message)?.map_err(|error| {
             tracing::error!(
                 error = &error as &dyn std::error::Error,
@@ -138,6 +189,33 @@ impl Monitoring {
             meridian_system::error_text::with_causes(&error)
         })
     }
+}
+
+/// Merges the pages of the members, and returns the reason for each one that has sent none.
+fn combine(
+    answers: Vec<(NodeId, Option<Result<Page, String>>)>,
+    former_members: BTreeMap<NodeId, GapPeriod>,
+    positions: Option<&BTreeMap<u64, u64>>,
+    limit: usize,
+) -> Result<(Merged, BTreeMap<u64, String>), ServiceError> {
+    let mut pages = BTreeMap::new();
+    for (node, gap) in former_members {
+        // The trail of a former member is a gap from its beginning to its end.
+        pages.insert(node.0, Page { gaps: vec![gap], ..Page::default() });
+    }
+    let mut missing = BTreeMap::new();
+    for (NodeId(node), answer) in answers {
+        match answer.unwrap_or_else(|| Err("it isn't responding".to_owned())) {
+            Ok(page) => drop(pages.insert(node, page)),
+            Err(reason) if reason == Overload::Busy.to_string() => {
+                return Err(Overload::Busy.into());
+            }
+            Err(reason) => drop(missing.insert(node, reason)),
+        }
+    }
+    let mut positions = positions.cloned().unwrap_or_default();
+    positions.retain(|node, _| pages.contains_key(node));
+    Ok((merge(pages, &positions, limit), missing))
 }
 
 /// Returns the key with an ID, ARN or alias. A mistake must not look like a key that is not used.

@@ -39,7 +39,12 @@ impl ForwardHandler for Forwarding {
                     | Forwarded::Identities { origin, .. }
                     | Forwarded::Monitoring(origin),
                     Some(attachment),
-                )) => self.0.execute_forwarded(from, attachment, origin).await,
+                )) => {
+                    let change = Box::pin(self.0.execute_forwarded(from, attachment, origin));
+                    // This node's own change runs in steps already, and two places could deadlock.
+                    let is_own = from == self.0.node.group().name();
+                    if is_own { change.await } else { self.0.node.in_steps(change).await }
+                }
                 Ok((forwarded, _)) => self.0.handle_forwarded(from, forwarded).await,
                 Err(error) => LeaderReply::Refused(decode_error(&error), AuditContext::default()),
             };

@@ -72,6 +72,13 @@ fn refused(error: ServiceError) -> ResealError {
 }
 
 impl AskHandler for Services {
+    fn accepts_offer(&self, from: &Region, request: &[u8], unapplied: usize) -> bool {
+        // The client's access may have been revoked while this Region was away.
+        !self.node.is_catching_up()
+            && self.node.require_not_superseded().is_ok()
+            && self.kms.accepts_offer(from, request, unapplied)
+    }
+
     fn answer_node<'a>(
         &'a self,
         from: &'a NodeName,

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use meridian_model::{Region, ServiceError};
 use meridian_state::records::groups::GroupChange;
 use meridian_state::records::identities::ClusterRegions;
@@ -31,6 +32,7 @@ use meridian_state::rules::clock::IDLE_MAX;
 use meridian_state::{Op, OutboxRow};
 use meridian_system::pace::poll_pause;
 use tokio::sync::{Notify, watch};
+use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
 use crate::admin::Admin;
@@ -50,7 +52,9 @@ use crate::scheduler::plans::record_plan_event;
 const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum number of events that are published per round.
-const EVENTS_PER_ROUND: usize = 100;
+const EVENTS_PER_ROUND: usize = 1_000;
+/// Events that wait for the audit trail together. One by one, they would fall behind on a busy node.
+const EVENTS_PER_WRITE: usize = 25;
 
 /// Runs the background work of all services on one node.
 #[derive(Debug)]
@@ -132,6 +136,7 @@ impl Scheduler {
         let mut next_round = Instant::now();
         let mut applied = self.node.group().applied();
         let mut identities_seen = 0;
+        let mut checked_state = self.node.state();
         loop {
             let round = async {
                 self.wait_for_work(applied.clone()).await;
@@ -149,7 +154,8 @@ impl Scheduler {
             if applied.has_changed().unwrap_or(false) {
                 applied.mark_unchanged();
                 let state = self.node.state();
-                ring.forget_unusable(&state);
+                ring.forget_unusable(&checked_state, &state);
+                checked_state = Arc::clone(&state);
                 let changes = state.identities().changes();
                 if changes != identities_seen {
                     self.authenticator.forget_unusable(&state);
@@ -261,12 +267,17 @@ impl Scheduler {
     async fn publish_events(&self) -> Result<(), Rejected> {
         let state = self.node.state();
         let mut plan = Plan::default();
-        for row in state.outbox_for(state.region()).take(EVENTS_PER_ROUND) {
-            if plan.is_full(&state) {
-                self.monitoring.commit_events(std::mem::take(&mut plan)).await?;
+        let rows: Vec<_> = state.outbox_for(state.region()).take(EVENTS_PER_ROUND).collect();
+        for batch in rows.chunks(EVENTS_PER_WRITE) {
+            // The first poll queues a record. Tokio's budget could end that poll early, and so let
+            // a later record overtake it.
+            try_join_all(batch.iter().map(|row| unconstrained(self.publish(row)))).await?;
+            for row in batch {
+                if plan.is_full(&state) {
+                    self.monitoring.commit_events(std::mem::take(&mut plan)).await?;
+                }
+                plan = self.monitoring.route_event(&state, row, plan).await?;
             }
-            self.publish(row).await?;
-            plan = self.monitoring.route_event(&state, row, plan).await?;
         }
         self.monitoring.commit_events(plan).await?;
         if state.outbox_for(state.region()).nth(EVENTS_PER_ROUND).is_some() {

@@ -82,7 +82,9 @@ impl World {
 
     fn effect_on_key(&self, at: usize, op: &Op) -> Option<Effect> {
         match op {
-            Op::ReserveReplica(new) => Some(Effect::Reservation(new.key_id, new.region.clone())),
+            Op::ReserveReplica(new) | Op::OfferReplica(new, _) => {
+                Some(Effect::Reservation(new.key_id, new.region.clone()))
+            }
             Op::UpdatePrimaryRegion(update) => {
                 let earlier = self.key_ledger.sets.get(&update.key_id)?.moves.hand_overs;
                 let is_retry = self.groups[at].key(update.key_id)?.state == KeyState::Updating;

@@ -33,7 +33,7 @@ impl World {
         match (seed.below(64), state) {
             (0..8, _) => drop(self.set_period(primary, key_id)),
             (8..11, _) => self.rotate(primary, key_id),
-            (11..16, _) => self.replicate(primary, key_id, other),
+            (11..16, _) => self.offer_or_replicate(primary, key_id, other),
             (16, _) => self.propose(at, format!("disables {key_id}"), Op::DisableKey(key_id)),
             (17..19, _) => self.schedule_deletion(at, key_id),
             (19..27, _) => self.cancel_deletion(at, key_id),

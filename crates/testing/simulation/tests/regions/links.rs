@@ -176,6 +176,17 @@ impl World {
         if let Some(message) = sender.revocation_instead_of(&row.message) {
             return Delivered::Plain(message);
         }
+        if let Some(ticket) = row.message.ticket() {
+            let mut message = row.message.clone();
+            if ticket == crate::users::DECLINED {
+                self.reached.insert("an offer is declined");
+                message.decline_offer();
+            } else {
+                self.reached.insert("an offer is accepted");
+                message.accept_offer();
+            }
+            return Delivered::Plain(message);
+        }
         let format = row.message.format();
         if format > OWNERSHIP_FORMAT && format > self.groups[to].format() {
             return Delivered::Plain(Message::NOTHING);

@@ -31,6 +31,8 @@ const EXPECTED_IF_COVERED: &[&str] = &[
     "a Region is admitted",
     "an admission is interrupted",
     "a key rejoins its set",
+    "an offer is accepted",
+    "an offer is declined",
     "a promotion is refused in a restored Region",
     "an access key is deleted outside of the home",
     "the home of identities returns",

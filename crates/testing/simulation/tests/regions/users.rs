@@ -11,6 +11,8 @@ use meridian_state::Op;
 use meridian_state::records::command::{
     CreateKey, NewMaterial, ReserveReplica, RotateKey, UpdatePrimaryRegion,
 };
+use meridian_state::records::key_sets::Ticket;
+use meridian_state::records::ownership::CONVERTED_FORMAT;
 
 use crate::world::{Feature, World, choose};
 
@@ -32,6 +34,9 @@ pub(crate) fn material(id: KeyMaterialId) -> NewMaterial {
         sealed: SealedMaterial { domain_key_id: DOMAIN_KEY, nonce: [2; 12], ciphertext },
     }
 }
+
+/// The ticket of an offer that its receiver declines.
+pub(crate) const DECLINED: Ticket = Ticket([0; 16]);
 
 impl World {
     pub(crate) fn use_region(&mut self, at: usize, other: usize, seed: &mut Seed) {
@@ -80,6 +85,26 @@ impl World {
             let (what, op) = self.reservation(key_id, to);
             self.propose(at, what, op);
         }
+    }
+
+    /// Offers the replica where a leader would. Every fourth offer will be declined.
+    pub(crate) fn offer_or_replicate(&mut self, at: usize, key_id: KeyId, to: usize) {
+        let may_offer = self.groups[to].decision_basis().is_some_and(|theirs| {
+            self.groups[at].may_offer_replica(key_id, &self.region(to), &theirs)
+        });
+        if !may_offer || self.formats[to] < CONVERTED_FORMAT {
+            return self.replicate(at, key_id, to);
+        }
+        let (what, Op::ReserveReplica(reserve)) = self.reservation(key_id, to) else {
+            unreachable!()
+        };
+        let is_declined = self.applied.len().is_multiple_of(4);
+        let ticket = if is_declined { DECLINED } else { Ticket([1; 16]) };
+        self.propose(
+            at,
+            format!("{what}, declined: {is_declined}"),
+            Op::OfferReplica(reserve, ticket),
+        );
     }
 
     /// Returns a line for the trace, and the command of ReplicateKey.

@@ -13,6 +13,7 @@ mod last_copies;
 mod last_usage;
 mod lifetimes;
 mod multi_region;
+mod offers;
 mod permissions;
 mod primary_region;
 mod private_endpoints;

@@ -235,8 +235,11 @@ async fn replication_waits_out_a_partition_and_can_be_repeated_meanwhile() {
     let east = region(EAST);
     let west = region(WEST);
     let key_id = cluster.client(&east).create_multi_region_key().await.expect("created");
-    // Nothing is reserved while the other Region cannot be reached.
+    // Nothing is reserved while the link to the other Region is down.
     cluster.switchboard().partition(&east, &west);
+    let links = cluster.node(&cluster.running(&east)[0]).replicator();
+    let mut link = links.watch_outgoing(&west).expect("linked");
+    drop(link.wait_for(|link| !link.connected).await.expect("linked"));
     assert_refused(cluster.client(&east).replicate(key_id, WEST).await, ErrorCode::KmsInternal);
     assert_eq!(reservation(&cluster.state(&cluster.running(&east)[0]), key_id, &west), None);
     cluster.switchboard().heal();

@@ -10,7 +10,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
-use meridian_model::shapes::{CreateAliasRequest, CreateKeyRequest, PutKeyPolicyRequest};
+use meridian_model::shapes::{
+    CreateAliasRequest, CreateKeyRequest, PutKeyPolicyRequest, ReplicateKeyRequest,
+};
 use meridian_model::{
     Blob, ErrorCode, KeyArn, KeySpec, KeyUsageType, Operation, OriginType, Request, Response,
 };
@@ -225,8 +227,8 @@ async fn repeated_denials_are_throttled_and_fill_no_disk() {
     cluster.shutdown().await;
 }
 
-/// `ReplicateKey` waits for a response of the other Region. Permissions that change in that time
-/// must be respected.
+/// If `ReplicateKey` can't offer the replica, it waits for a response of the other Region first.
+/// Permissions that change in that time must be respected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_permission_that_is_revoked_during_a_change_is_respected() {
     let scene = Scene::set().await;
@@ -238,8 +240,17 @@ async fn a_permission_that_is_revoked_during_a_change_is_respected() {
     // Delays the response of the other Region, so that it arrives after the policy was removed.
     scene.cluster.switchboard().delay(&away, &home, Duration::from_millis(1_500), Duration::ZERO);
     let alice = scene.owner.with_caller(&scene.alice.caller);
+    // This request is too long for an offer, which would reserve the replica at once.
+    let request = ReplicateKeyRequest {
+        key_id: key_id.to_string(),
+        replica_region: away.to_string(),
+        description: Some("\u{1}".repeat(8_192)),
+        policy: Some(key_policy(&[], false, false) + &"\n".repeat(30_000)),
+        bypass_policy_lockout_safety_check: Some(true),
+        ..ReplicateKeyRequest::default()
+    };
     let (answer, ()) =
-        tokio::join!(alice.replicate(key_id, &away), scene.cluster.set_policy(&scene.alice, None));
+        tokio::join!(alice.call(request), scene.cluster.set_policy(&scene.alice, None));
     let refused = answer.expect_err("the permission was removed");
     assert_eq!(refused.code, ErrorCode::AccessDenied, "{refused}");
     let leader = scene.cluster.await_leader(&home).await;

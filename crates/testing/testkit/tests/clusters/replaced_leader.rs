@@ -1,6 +1,7 @@
 //! A deposed leader that is isolated must return a retryable error for a change of a key that it
-//! does not know, not `NotFoundException`.
+//! does not know, not `NotFoundException`. It must not answer operators from its old state either.
 
+use meridian_api_types::admin::{Administration, ManageQuotas, Operator};
 use meridian_model::shapes::{CreateAliasRequest, UpdateKeyDescriptionRequest};
 use meridian_testkit::Cluster;
 use meridian_testkit::waiting::retry;
@@ -21,7 +22,14 @@ async fn an_isolated_leader_returns_retryable_errors_for_unknown_keys() {
         UpdateKeyDescriptionRequest { key_id: key_id.clone(), description: "changed".to_owned() };
     let alias =
         CreateAliasRequest { alias_name: "alias/new".to_owned(), target_key_id: key_id.clone() };
-    let (updated, named) = tokio::join!(cut_off.call(update.clone()), cut_off.call(alias.clone()));
+    let operator = Operator { name: "test".to_owned(), source: None };
+    let admin = &cluster.node(&former).services().admin;
+    let (updated, named, quotas) = tokio::join!(
+        cut_off.call(update.clone()),
+        cut_off.call(alias.clone()),
+        admin.administer(operator, Administration::Quotas(ManageQuotas::List(None))),
+    );
+    quotas.expect_err("the others may have changed a quota");
     for error in [updated.expect_err("there is no quorum"), named.expect_err("there is no quorum")]
     {
         assert!(error.is_retryable(), "{}: {error}", error.code);

@@ -113,6 +113,8 @@ fn load_of(Test { program, name }: &Test<'_>) -> Load {
     match (program.package.as_str(), program.name.as_deref()) {
         // Twelve nodes have three seconds to meet after a restart.
         _ if name == "dev::a_cluster_is_ready_soon_and_its_data_survive_restarts" => Load::Alone,
+        // Twelve nodes that form beside other clusters miss so many heartbeats that none is ready.
+        _ if name.starts_with("dev::a_cluster_that_is_stopped_or_killed_while") => Load::Alone,
         _ if name.starts_with("real_groups::") => Load::Nodes,
         ("meridian-testkit", Some("clusters"))
         | ("meridian-consensus", Some("groups"))

@@ -1,8 +1,8 @@
 //! ML-DSA-44, ML-DSA-65 and ML-DSA-87 (FIPS 204): pure signatures with an empty context, hedged.
 //!
-//! The key material is the seed of 32 bytes. AWS-LC handles whole messages. It does not accept an
-//! external mu, so `ml-dsa` handles those. It expands the seed for each signature, because the
-//! expanded key is large and signatures with an external mu are rare.
+//! The key material is the seed of 32 bytes.
+
+use std::ffi::c_int;
 
 use aws_lc_rs::encoding::{AsDer, PublicKeyX509Der};
 use aws_lc_rs::signature::{
@@ -10,28 +10,19 @@ use aws_lc_rs::signature::{
     PqdsaVerificationAlgorithm,
 };
 use meridian_model::KeySpec;
-use ml_dsa::pkcs8::DecodePublicKey;
-use ml_dsa::pkcs8::spki::AssociatedAlgorithmIdentifier;
-use ml_dsa::{MlDsa44, MlDsa65, MlDsa87, MlDsaParams, Signature, SigningKey, VerifyingKey};
-use p256::pkcs8::SubjectPublicKeyInfoRef;
-use zeroize::Zeroize;
+use p256::pkcs8::{ObjectIdentifier, SubjectPublicKeyInfoRef};
 
 use crate::keys::algorithms::SignatureInput;
+use crate::keys::asymmetric::external_mu;
 use crate::keys::key_errors::KeyUseError;
-use crate::primitives::random::SystemGenerator;
-use crate::primitives::secret::{SecretBytes, on_wiped_stack};
+use crate::primitives::secret::SecretBytes;
 
 /// Length of a seed in bytes.
 pub(crate) const SEED_LEN: usize = 32;
 
 /// Returns the private key as PKCS#8 with only the seed (RFC 9881, section 6).
 pub(crate) fn private_der(spec: KeySpec, seed: &[u8]) -> Option<SecretBytes> {
-    let last_arc: u8 = match spec {
-        KeySpec::MlDsa44 => 17,
-        KeySpec::MlDsa65 => 18,
-        KeySpec::MlDsa87 => 19,
-        _ => return None,
-    };
+    let last_arc = Parameters::of(spec)?.last_arc;
     // Version 0, the algorithm 2.16.840.1.101.3.4.3.x, and an octet string with the tagged seed.
     let prefix = [
         0x30, 0x34, 0x02, 0x01, 0x00, 0x30, 0x0b, 0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03,
@@ -47,22 +38,23 @@ pub(crate) fn private_der(spec: KeySpec, seed: &[u8]) -> Option<SecretBytes> {
 
 /// Returns the `SubjectPublicKeyInfo` (RFC 9881) of the private key `seed`.
 pub(crate) fn public_der(spec: KeySpec, seed: &[u8]) -> Option<Vec<u8>> {
-    let key = PqdsaKeyPair::from_seed(parameters(spec)?.0, seed).ok()?;
+    let key = PqdsaKeyPair::from_seed(Parameters::of(spec)?.signing, seed).ok()?;
     let der: PublicKeyX509Der<'_> = key.public_key().as_der().ok()?;
     Some(der.as_ref().to_vec())
 }
 
 /// A private key that signs.
 pub(crate) struct Signer {
-    spec: KeySpec,
+    nid: c_int,
     key: PqdsaKeyPair,
     seed: SecretBytes,
 }
 
 impl Signer {
     pub(crate) fn new(spec: KeySpec, seed: &[u8]) -> Option<Self> {
-        let key = PqdsaKeyPair::from_seed(parameters(spec)?.0, seed).ok()?;
-        Some(Self { spec, key, seed: SecretBytes::copy_from(seed) })
+        let Parameters { signing, nid, .. } = Parameters::of(spec)?;
+        let key = PqdsaKeyPair::from_seed(signing, seed).ok()?;
+        Some(Self { nid, key, seed: SecretBytes::copy_from(seed) })
     }
 
     pub(crate) fn sign(&self, signed: SignatureInput<'_>) -> Result<Vec<u8>, KeyUseError> {
@@ -74,12 +66,11 @@ impl Signer {
                 signature.truncate(len);
                 Ok(signature)
             }
-            SignatureInput::Mu(mu) => on_wiped_stack::<MU_STACK, _>(|| match self.spec {
-                KeySpec::MlDsa44 => sign_mu::<MlDsa44>(self.seed.expose(), mu),
-                KeySpec::MlDsa65 => sign_mu::<MlDsa65>(self.seed.expose(), mu),
-                KeySpec::MlDsa87 => sign_mu::<MlDsa87>(self.seed.expose(), mu),
-                _ => Err(KeyUseError::Engine),
-            }),
+            SignatureInput::Mu(mu) => {
+                let length = self.key.algorithm().signature_len();
+                external_mu::sign(self.nid, self.seed.expose(), mu, length)
+                    .ok_or(KeyUseError::Engine)
+            }
             SignatureInput::Digest(_) | SignatureInput::PreHash(_) => Err(KeyUseError::Engine),
         }
     }
@@ -87,21 +78,20 @@ impl Signer {
 
 /// A public key that verifies.
 pub(crate) struct Public {
-    spec: KeySpec,
+    nid: c_int,
     key: ParsedPublicKey,
 }
 
 impl Public {
     pub(crate) fn new(spec: KeySpec, der: &[u8]) -> Option<Self> {
-        let (_, verification) = parameters(spec)?;
-        let is_named = match spec {
-            KeySpec::MlDsa44 => names_parameters::<MlDsa44>(der),
-            KeySpec::MlDsa65 => names_parameters::<MlDsa65>(der),
-            KeySpec::MlDsa87 => names_parameters::<MlDsa87>(der),
-            _ => false,
-        };
-        let key = ParsedPublicKey::new(verification, der).ok().filter(|_| is_named)?;
-        Some(Self { spec, key })
+        let Parameters { verification, nid, last_arc, .. } = Parameters::of(spec)?;
+        // AWS-LC alone would also accept a key without the header that names its parameters.
+        let algorithm = SubjectPublicKeyInfoRef::try_from(der).ok()?.algorithm;
+        let expected = SIGNATURE_ALGORITHMS.push_arc(last_arc.into()).ok()?;
+        if algorithm.oid != expected || algorithm.parameters.is_some() {
+            return None;
+        }
+        Some(Self { nid, key: ParsedPublicKey::new(verification, der).ok()? })
     }
 
     /// Verifies `signature`. `der` must be the encoding that this key was created from.
@@ -113,12 +103,10 @@ impl Public {
     ) -> Result<(), KeyUseError> {
         let is_valid = match signed {
             SignatureInput::Raw(message) => self.key.verify_sig(message, signature).is_ok(),
-            SignatureInput::Mu(mu) => match self.spec {
-                KeySpec::MlDsa44 => verify_mu::<MlDsa44>(der, mu, signature),
-                KeySpec::MlDsa65 => verify_mu::<MlDsa65>(der, mu, signature),
-                KeySpec::MlDsa87 => verify_mu::<MlDsa87>(der, mu, signature),
-                _ => return Err(KeyUseError::Engine),
-            },
+            SignatureInput::Mu(mu) => {
+                let info = SubjectPublicKeyInfoRef::try_from(der).or(Err(KeyUseError::Engine))?;
+                external_mu::verify(self.nid, info.subject_public_key.raw_bytes(), mu, signature)
+            }
             SignatureInput::Digest(_) | SignatureInput::PreHash(_) => {
                 return Err(KeyUseError::Engine);
             }
@@ -127,43 +115,32 @@ impl Public {
     }
 }
 
-fn parameters(
-    spec: KeySpec,
-) -> Option<(&'static PqdsaSigningAlgorithm, &'static PqdsaVerificationAlgorithm)> {
-    match spec {
-        KeySpec::MlDsa44 => Some((&signature::ML_DSA_44_SIGNING, &signature::ML_DSA_44)),
-        KeySpec::MlDsa65 => Some((&signature::ML_DSA_65_SIGNING, &signature::ML_DSA_65)),
-        KeySpec::MlDsa87 => Some((&signature::ML_DSA_87_SIGNING, &signature::ML_DSA_87)),
-        _ => None,
+/// The arc under which NIST registers signature algorithms.
+const SIGNATURE_ALGORITHMS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.101.3.4.3");
+
+/// The names of one parameter set.
+struct Parameters {
+    signing: &'static PqdsaSigningAlgorithm,
+    verification: &'static PqdsaVerificationAlgorithm,
+    /// Its number in AWS-LC.
+    nid: c_int,
+    /// Its number under [`SIGNATURE_ALGORITHMS`].
+    last_arc: u8,
+}
+
+impl Parameters {
+    fn of(spec: KeySpec) -> Option<Self> {
+        use aws_lc_sys::{NID_MLDSA44, NID_MLDSA65, NID_MLDSA87};
+        use signature::{
+            ML_DSA_44, ML_DSA_44_SIGNING, ML_DSA_65, ML_DSA_65_SIGNING, ML_DSA_87,
+            ML_DSA_87_SIGNING,
+        };
+        let (signing, verification, nid, last_arc) = match spec {
+            KeySpec::MlDsa44 => (&ML_DSA_44_SIGNING, &ML_DSA_44, NID_MLDSA44, 17),
+            KeySpec::MlDsa65 => (&ML_DSA_65_SIGNING, &ML_DSA_65, NID_MLDSA65, 18),
+            KeySpec::MlDsa87 => (&ML_DSA_87_SIGNING, &ML_DSA_87, NID_MLDSA87, 19),
+            _ => return None,
+        };
+        Some(Self { signing, verification, nid, last_arc })
     }
 }
-
-/// True if a `SubjectPublicKeyInfo` names the parameters `P`. AWS-LC alone would also accept a key
-/// without this header.
-fn names_parameters<P: AssociatedAlgorithmIdentifier>(der: &[u8]) -> bool {
-    SubjectPublicKeyInfoRef::try_from(der).is_ok_and(|info| {
-        info.algorithm.oid == P::ALGORITHM_IDENTIFIER.oid && info.algorithm.parameters.is_none()
-    })
-}
-
-fn sign_mu<P: MlDsaParams>(seed: &[u8], mu: &[u8; 64]) -> Result<Vec<u8>, KeyUseError> {
-    let mut seed = ml_dsa::Seed::try_from(seed).map_err(|_| KeyUseError::Engine)?;
-    let key = SigningKey::<P>::from_seed(&seed);
-    seed.zeroize();
-    let signature = key.expanded_key().sign_mu_randomized(&(*mu).into(), &mut SystemGenerator);
-    signature.map(|signature| signature.encode().to_vec()).map_err(|_| KeyUseError::Engine)
-}
-
-fn verify_mu<P>(der: &[u8], mu: &[u8; 64], signature: &[u8]) -> bool
-where
-    P: MlDsaParams,
-    VerifyingKey<P>: DecodePublicKey,
-{
-    let Ok(key) = VerifyingKey::<P>::from_public_key_der(der) else { return false };
-    Signature::<P>::try_from(signature)
-        .is_ok_and(|signature| key.verify_mu(&(*mu).into(), &signature))
-}
-
-/// Stack bytes that `ml-dsa` uses in unoptimised builds. Its matrices are on the heap, and it wipes
-/// them itself.
-const MU_STACK: usize = 128 * 1024;

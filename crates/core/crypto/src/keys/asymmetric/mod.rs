@@ -6,6 +6,8 @@
 //! keeps secrets.
 
 pub(crate) mod ed25519;
+#[allow(unsafe_code)] // its header says why
+mod external_mu;
 pub(crate) mod ml_dsa;
 pub(crate) mod ml_kem;
 pub(crate) mod nist;

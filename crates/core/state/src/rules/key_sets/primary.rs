@@ -11,7 +11,7 @@ use meridian_model::{
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::VERSIONS_FOUND;
 use crate::records::command::{ReserveReplica, UpdatePrimaryRegion};
-use crate::records::key_sets::{Intent, ReplicaRequest, SetCopy};
+use crate::records::key_sets::{Intent, ReplicaRequest, SetCopy, Ticket};
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, Rotated};
 use crate::records::lost_changes::LostChangeKind;
 use crate::records::messages::{Message, NewPrimary};
@@ -24,8 +24,13 @@ use crate::rules::key_states::Requirement;
 use crate::rules::{recovery, rotation};
 use crate::tables::region_state::RegionState;
 
-/// Reserves a replica and requests it in its Region. Retrying before the answer changes nothing.
-pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -> Outcome {
+/// Reserves a replica and requests it in its Region. With a ticket, that Region has yet to
+/// authorize the caller. Returns the key, or nothing if the replica was reserved already.
+pub(crate) fn reserve_replica(
+    draft: &mut Draft<'_>,
+    reserve: &ReserveReplica,
+    ticket: Option<Ticket>,
+) -> Outcome {
     let state = draft.state;
     if !state.has_set_records() {
         return legacy::membership::reserve_replica(draft, reserve);
@@ -36,7 +41,7 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
     let mut set = set.ok_or_else(|| ServiceError::not_a_primary_key(state.key_arn(key)))?;
     draft.require(key.key_id, Requirement::Replicable)?;
     if set.copy.replicas.get(region) == Some(&ReplicaStatus::Reserved) {
-        return Ok(CommandResult::Key(Arc::clone(key)));
+        return Ok(CommandResult::Nothing);
     }
     if set.copy.lists(region) {
         return Err(ServiceError::key_exists(KeyArn {
@@ -46,7 +51,7 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
     }
     set.add_member(region, ReplicaStatus::Reserved);
     set.advance();
-    let request = ReplicaRequest {
+    let request = Box::new(ReplicaRequest {
         account: key.account,
         spec: key.spec,
         usage: key.usage,
@@ -55,8 +60,12 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
         description: reserve.description.clone(),
         policy: reserve.policy.clone(),
         tags: reserve.tags.clone(),
+    });
+    let intent = match ticket {
+        Some(ticket) => Intent::Offer(request, ticket),
+        None => Intent::Create(request),
     };
-    set.send(draft, region, Intent::Create(Box::new(request)));
+    set.send(draft, region, intent);
     for id in &set.copy.held {
         set.send_material(draft, region, *id);
     }

@@ -94,9 +94,11 @@ fn receive_without_key(draft: &mut Draft<'_>, from: &Region, report: &SetReport)
         _ if state.last_restore().is_some() => Absence::PossiblyLost,
         // If the key had become the primary, the message that says so would come before this one.
         _ if copy.is_handed_over() && state.link_health(from).trims == 0 => Absence::BeforeHandOver,
-        Intent::Create(_) | Intent::Inform | Intent::Inquire | Intent::GiveUpVersions => {
-            Absence::Deleted
-        }
+        Intent::Create(_)
+        | Intent::Offer(..)
+        | Intent::Inform
+        | Intent::Inquire
+        | Intent::GiveUpVersions => Absence::Deleted,
     };
     if is_listed && state.awaits_admission() {
         recovery::list_missing_key(draft, copy.key_id());

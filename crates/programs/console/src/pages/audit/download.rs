@@ -103,6 +103,7 @@ mod tests {
         let mut file = File::default();
         file.add(&AuditPage {
             records: vec![(1, record.to_owned()); count],
+            counts: None,
             positions: BTreeMap::new(),
             missing: missing.iter().map(|node| (*node, String::new())).collect(),
             gaps: BTreeMap::new(),

@@ -17,9 +17,11 @@ use std::sync::Arc;
 use meridian_api_types::admin::{Simulated, SimulatedDecision, Simulation};
 use meridian_identity::{CallContext, Caller, StaticCredentials, VpcEndpoint};
 use meridian_model::shapes::ListKeysRequest;
-use meridian_model::{AliasName, GrantId, Request, ServiceError, Timestamp};
+use meridian_model::{
+    AliasName, GrantId, GrantOperation, Request, ServiceError, Timestamp, WireEnum as _,
+};
 use meridian_policy::{
-    ConditionContext, ContextKey, ContextPairs, ContextValue, GrantToRetire, Inquiry,
+    ConditionContext, ContextKey, ContextPairs, ContextValue, GrantScope, GrantToRetire, Inquiry,
     RequestContext, Target, action,
 };
 use meridian_state::{GrantRecord, KeyRecord, RegionState};
@@ -49,6 +51,25 @@ pub fn simulate(
     simulation: &Simulation,
     now: Timestamp,
 ) -> Result<Simulated, ServiceError> {
+    simulate_with(state, simulation, now, Explained::AllGrants)
+}
+
+/// The grants of a key that a simulation reports on. The decision is the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Explained {
+    /// Also those that don't apply, with the reason. A key can have 50,000.
+    AllGrants,
+    /// Only those that may allow the request.
+    Candidates,
+}
+
+/// Like [`simulate`], with a choice of the grants.
+pub(crate) fn simulate_with(
+    state: &Arc<RegionState>,
+    simulation: &Simulation,
+    now: Timestamp,
+    explained: Explained,
+) -> Result<Simulated, ServiceError> {
     let caller = caller(state, &simulation.principal)?;
     let given = OperatorContext::of(&simulation.context)?;
     let action = action_name(&simulation.action)?;
@@ -70,7 +91,7 @@ pub fn simulate(
             pending_usage: None,
         };
         let access = Access::unchecked(Arc::clone(state), input, NamedGrants::default());
-        SimulatedRequest { access: &access, action, given: &given, warnings: &warnings }
+        SimulatedRequest { access: &access, action, given: &given, explained, warnings: &warnings }
             .decisions(simulation)
     };
     let mut decisions = decide_in(state, &context)?;
@@ -286,6 +307,7 @@ struct SimulatedRequest<'a> {
     access: &'a Access<'a>,
     action: &'static str,
     given: &'a OperatorContext,
+    explained: Explained,
     warnings: &'a RefCell<BTreeSet<String>>,
 }
 
@@ -360,16 +382,38 @@ impl SimulatedRequest<'_> {
     fn decide_on_key(&self, key: &KeyRecord) -> SimulatedDecision {
         let state = &self.access.state;
         let arn = state.key_arn(key);
-        let grants: Vec<&GrantRecord> =
-            state.grants().of_key(key.key_id, None).map(AsRef::as_ref).collect();
         let request = RequestContext {
             encryption_context: Some(&self.given.encryption_context),
             source_arn: self.given.source_arn.as_deref(),
         };
+        let grants = self.grants_to_explain(key, &request);
         let target = Target::Key { key: &arn, request };
         let explain =
             |inquiry: &Inquiry<'_>| self.explain(inquiry, target, arn.to_string(), &grants);
         self.access.decide_on_key(self.action, key, explain)
+    }
+
+    fn grants_to_explain(
+        &self,
+        key: &KeyRecord,
+        request: &RequestContext<'_>,
+    ) -> Vec<&GrantRecord> {
+        let state = &self.access.state;
+        let all = state.grants().of_key(key.key_id, None).map(AsRef::as_ref);
+        match (self.explained, GrantOperation::from_wire(self.action)) {
+            (Explained::AllGrants, _) => all.collect(),
+            (Explained::Candidates, None) => Vec::new(),
+            // The index would need the terms of the new grant, which a simulation doesn't have.
+            (Explained::Candidates, Some(operation @ GrantOperation::CreateGrant)) => {
+                all.filter(|grant| grant.terms.operations.contains(&operation)).collect()
+            }
+            (Explained::Candidates, Some(operation)) => {
+                let names = self.access.principal().names(state.partition()).collect();
+                let wanted = GrantScope::of_request(operation, request);
+                let found = state.grants().allowing(key.key_id, names, wanted, |_| true);
+                found.map(AsRef::as_ref).collect()
+            }
+        }
     }
 
     fn decide_on_grant(

@@ -127,11 +127,13 @@ impl Fixture {
     ) -> Result<Simulated, ServiceError> {
         let principal = format!("arn:aws:iam::{}:user/{user}", account());
         let action = format!("kms:{action}");
-        simulate(
-            &Arc::new(self.0.clone()),
-            &Simulation { principal, action, ..about },
-            Timestamp::from_millis(2),
-        )
+        let state = Arc::new(self.0.clone());
+        let simulation = Simulation { principal, action, ..about };
+        let now = Timestamp::from_millis(2);
+        let simulated = simulate(&state, &simulation, now)?;
+        let quick = simulate_with(&state, &simulation, now, Explained::Candidates)?;
+        assert_eq!(quick.allowed, simulated.allowed, "{simulation:?}");
+        Ok(simulated)
     }
 }
 

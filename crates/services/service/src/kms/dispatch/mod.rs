@@ -230,7 +230,7 @@ impl Kms {
             return (Err(throttled), false);
         }
         match work {
-            Ok(work) => (work.finish(self, account).await, false),
+            Ok(work) => (work.finish(self, &context.caller).await, false),
             Err(refusal) => refused(refusal, access.lacks_version),
         }
     }

@@ -23,6 +23,7 @@ use meridian_policy::action;
 use meridian_state::records::command::{ImportKind, ImportMaterial, NewMaterial};
 use meridian_state::rules::key_states::Requirement;
 use meridian_state::{KeyRecord, Op, RegionState};
+use meridian_system::workload::Lane;
 
 use crate::authorization::access::{Access, IdentifierForms};
 use crate::changes::commit::Rejected;
@@ -54,8 +55,12 @@ impl Kms {
             return Err(unsupported_wrapping(key.spec, request));
         }
         self.monitoring.charge(access.account(), access.request(), &[]).await?;
-        let private =
-            self.node.key_workers().generate(access.account(), key_spec(wrapping_spec)).await?;
+        let claim = self.node.claim(access.caller, Lane::KeyGeneration);
+        let private = self
+            .node
+            .key_workers()
+            .generate(access.account(), claim, key_spec(wrapping_spec))
+            .await?;
         let public_key =
             private.public_key_der().map_err(log_internal("encoding a wrapping key"))?;
         let parameters = ImportParameters {

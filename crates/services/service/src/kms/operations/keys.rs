@@ -23,6 +23,7 @@ use meridian_state::quotas::TAGS_PER_KEY;
 use meridian_state::records::command::{CreateKey, NewMaterial};
 use meridian_state::records::key_stores::BackingKey;
 use meridian_state::{CommandResult, KeyRecord, Op, RegionState};
+use meridian_system::workload::Lane;
 
 use crate::authorization::access::{Access, IdentifierForms};
 use crate::authorization::conditions::request::DEFAULT_WINDOW_DAYS;
@@ -105,8 +106,12 @@ impl Kms {
         let material = match (chosen, creation.generated_spec()) {
             (Some(chosen), _) => Some(self.seal_imported(access.account(), key_id, &chosen)?),
             (None, Some(spec)) => {
-                let material =
-                    self.node.key_workers().generate_for(access.account(), partition, spec).await?;
+                let claim = self.node.claim(access.caller, Lane::KeyGeneration);
+                let material = self
+                    .node
+                    .key_workers()
+                    .generate_for(access.account(), claim, partition, spec)
+                    .await?;
                 access.renew(self.node.state())?; // generating an RSA key can take seconds
                 allow_creation(access, request, &creation)?;
                 Some(self.node.ring()?.new_material(

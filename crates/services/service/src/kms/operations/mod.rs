@@ -16,6 +16,7 @@ pub(crate) mod multi_region;
 pub(crate) mod policies;
 pub(crate) mod primary_region;
 pub(crate) mod recipients;
+mod region_requests;
 pub(crate) mod rotation;
 pub(crate) mod seed;
 pub(crate) mod shared_secrets;

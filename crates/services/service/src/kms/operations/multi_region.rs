@@ -1,35 +1,32 @@
-//! `ReplicateKey` in both Regions. The Region of the primary key sends a request to the other
-//! Region, reserves the replica and waits until it is created. Also contains the handler for all
-//! requests of other Regions.
+//! `ReplicateKey` in the primary key's Region: it reserves the replica, and waits until the other
+//! Region has created it.
+//!
+//! That Region has to authorize the caller too. Usually the client's request travels with the key
+//! material, as an *offer*. If that isn't possible, or the offer is declined, this Region asks
+//! first, and so learns the reason for a refusal.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use meridian_identity::{CallContext, Caller};
+use meridian_identity::CallContext;
 use meridian_model::shapes::{KeyMetadata, ReplicateKeyRequest, ReplicateKeyResponse};
 use meridian_model::{
-    AccountId, KeyArn, KeyId, KeyState, MultiRegionKeyType, Partition, Region, Request, Response,
-    ServiceError,
+    KeyArn, KeyId, KeyState, MultiRegionKeyType, Region, Request, Response, ServiceError,
 };
 use meridian_policy::{action, document, layout};
+use meridian_replication::PendingOffer;
 use meridian_state::records::command::ReserveReplica;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::key_states::Requirement;
-use meridian_state::{KeyRecord, Op, RegionState, ReplicaStatus};
-use meridian_system::workload::{Claim, Lane};
+use meridian_state::{CommandResult, KeyRecord, MultiRegion, Op, RegionState, ReplicaStatus};
 use tokio::time::{Instant, timeout_at};
 
-use crate::audit::identity;
 use crate::authorization::access::{Access, IdentifierForms};
-use crate::authorization::conditions::{KeyProperties, Subject};
-use crate::authorization::grant_tokens::NamedGrants;
+use crate::authorization::conditions::KeyProperties;
 use crate::authorization::principals;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ForwardedCall;
-use crate::changes::region_requests::{Answer, RegionRequest};
-use crate::changes::room::require_room;
-use crate::changes::signed_calls::{self};
+use crate::changes::region_requests::RegionRequest;
 use crate::kms::Kms;
 use crate::kms::operations::keys::{metadata, tag_map};
 use crate::kms::operations::policies;
@@ -38,6 +35,16 @@ use crate::kms::operations::policies;
 const CREATION_DEADLINE: Duration = Duration::from_secs(6);
 /// The other Region waits for its backup for at most a second.
 const BACKUP_DEADLINE: Duration = Duration::from_millis(1_500);
+
+/// How a replica is reserved.
+enum Reservation {
+    /// The key set lists the Region already, perhaps because this call is a retry.
+    Existing,
+    /// The other Region decides about the caller when the key arrives.
+    Offered(PendingOffer),
+    /// The other Region has authorized the caller.
+    Authorized,
+}
 
 impl Kms {
     /// `ReplicateKey`. Returns after the other Region has created the replica, in the state
@@ -73,18 +80,46 @@ impl Kms {
                 .map(|policy| principals::pin_principals(&access.state, policy)),
             tags,
         };
-        if needs_remote_check(&access.state, &key, allowed.key(), &region)? {
-            // The other Region checks the policy as it is stored, with unique IDs, because it may
-            // know other users and roles than this Region.
-            let replicate =
-                ReplicateKeyRequest { policy: reserve.policy.clone(), ..request.clone() };
-            let question = RegionRequest::CreateReplica {
-                partition: access.state.partition(),
-                account: key.account,
-                key_id: key.key_id,
-                replica: KeyProperties::replica_of(&key),
-                call: ForwardedCall::new(context, &Request::ReplicateKey(replicate)),
-            };
+        let set = primary_set(&access.state, &key, allowed.key())?;
+        let is_listed = set.regions().any(|member| *member == region);
+        let replica = replica_metadata(&access.state, &key, &reserve);
+
+        // The other Region checks the policy as it is stored, with unique IDs, because it may know
+        // other users and roles than this Region.
+        let pinned = Request::ReplicateKey(ReplicateKeyRequest {
+            policy: reserve.policy.clone(),
+            ..request.clone()
+        });
+        let question = RegionRequest::CreateReplica {
+            partition: access.state.partition(),
+            account: key.account,
+            key_id: key.key_id,
+            replica: KeyProperties::replica_of(&key),
+            call: ForwardedCall::new(context, &pinned),
+        };
+        // The other Region's decision, as far as this one can tell.
+        let here = Arc::clone(&access.state);
+        let predict = || {
+            let there = Arc::new(here.in_place_of(&region));
+            let properties = KeyProperties::replica_of(&key);
+            self.authorize_replica(&there, key.key_id, properties, context, &pinned)
+        };
+        let mut created = None;
+        if is_listed {
+            if set.replicas.get(&region) == Some(&ReplicaStatus::Reserved) {
+                predict()?;
+            }
+            created = self.create_replica(&key, &reserve, Reservation::Existing).await?;
+        } else if let Some(links) = self.node.replicator()
+            && links.may_offer_replica(key.key_id, &region)
+        {
+            // No key material leaves this Region for a caller whom the other one would refuse.
+            predict()?;
+            if let Some(offer) = links.prepare_offer(&region, question.encode(Some(context))) {
+                created = self.create_replica(&key, &reserve, Reservation::Offered(offer)).await?;
+            }
+        }
+        if created.is_none() {
             self.node.send_to_region(&region, &question, Some(context)).await?;
             access.renew(self.node.state())?;
             access.key_in_state::<action::ReplicateKey>(
@@ -92,15 +127,9 @@ impl Kms {
                 IdentifierForms::Key,
                 Requirement::Replicable,
             )?;
+            created = self.create_replica(&key, &reserve, Reservation::Authorized).await?;
         }
-        let replica = replica_metadata(&access.state, &key, &reserve);
-        let create = async {
-            let committed = self.node.commit(Op::ReserveReplica(reserve)).await?;
-            self.await_replica(key.key_id, &region).await?;
-            self.await_backups_of_replica(&region).await?;
-            Ok(committed)
-        };
-        let committed = self.node.confirmed(Role::Primary(key.key_id), create).await?;
+        let log_index = created.ok_or_else(|| ServiceError::refused_replica(&region))?;
         let default_policy = || document::default_policy(access.state.partition(), key.account);
         let shown = |policy| layout::key_policy(policy, access.state.partition());
         let response = ReplicateKeyResponse {
@@ -108,7 +137,66 @@ impl Kms {
             replica_policy: request.policy.as_deref().map_or_else(default_policy, shown),
             replica_tags: Some(request.tags.clone()).filter(|tags| !tags.is_empty()),
         };
-        Ok((Response::from(response), committed.log_index))
+        Ok((Response::from(response), log_index))
+    }
+
+    /// Reserves the replica and waits for it. Returns a log index at which it exists, or `None` if
+    /// the other Region hasn't created it.
+    async fn create_replica(
+        &self,
+        key: &KeyRecord,
+        reserve: &ReserveReplica,
+        reservation: Reservation,
+    ) -> Result<Option<u64>, Rejected> {
+        let ReserveReplica { key_id, region, .. } = reserve;
+        let create = async {
+            let is_own = self.reserve(reserve, &reservation).await?;
+            let is_here = region == self.node.state().region();
+            if !is_here && !self.await_replica(*key_id, region).await? {
+                return Ok(None);
+            }
+            // A success would claim that the replica has this caller's policy and tags.
+            if !is_own {
+                let arn = KeyArn { region: region.clone(), ..self.node.state().key_arn(key) };
+                return Err(ServiceError::key_exists(arn).into());
+            }
+            let log_index = self.node.applied_index();
+            self.await_backups_of_replica(region).await?;
+            Ok(Some(log_index))
+        };
+        self.node.confirmed(Role::Primary(*key_id), create).await
+    }
+
+    /// Returns whether the replica is reserved with the properties in `wanted`, by this call or by
+    /// an earlier attempt.
+    async fn reserve(
+        &self,
+        wanted: &ReserveReplica,
+        reservation: &Reservation,
+    ) -> Result<bool, Rejected> {
+        let op = match reservation {
+            // A command could renew a reservation that has just ended, and then nobody would have
+            // authorized it.
+            Reservation::Existing => None,
+            Reservation::Offered(offer) => Some(Op::OfferReplica(wanted.clone(), offer.ticket())),
+            Reservation::Authorized => Some(Op::ReserveReplica(wanted.clone())),
+        };
+        if let Some(op) = op
+            && let CommandResult::Key(_) = self.node.commit(op).await?.result
+        {
+            return Ok(true);
+        }
+        let state = self.node.state();
+        let set = state.key(wanted.key_id).and_then(|key| key.multi_region.as_ref());
+        let status = set.and_then(|set| set.replicas.get(&wanted.region));
+        // An earlier request for this replica may have been declined, so only the last one counts.
+        let rows = state.outbox_for(&wanted.region);
+        let last = rows.filter_map(|row| row.message.request_for(wanted.key_id)).last();
+        Ok(status == Some(&ReplicaStatus::Reserved)
+            && last.is_some_and(|last| {
+                (&last.description, &last.policy, &last.tags)
+                    == (&wanted.description, &wanted.policy, &wanted.tags)
+            }))
     }
 
     /// Waits until a restore of either Region would still know the new replica.
@@ -123,8 +211,8 @@ impl Kms {
         here
     }
 
-    /// Waits until the other Region has confirmed the replica, or has refused it.
-    async fn await_replica(&self, key_id: KeyId, region: &Region) -> Result<(), ServiceError> {
+    /// Waits for the other Region's answer, and returns whether it has created the replica.
+    async fn await_replica(&self, key_id: KeyId, region: &Region) -> Result<bool, ServiceError> {
         let deadline = Instant::now() + CREATION_DEADLINE;
         let mut applied = self.node.group().applied();
         loop {
@@ -132,164 +220,25 @@ impl Kms {
             let state = self.node.state();
             let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
             match set.and_then(|set| set.replicas.get(region)) {
-                Some(ReplicaStatus::Created) => return Ok(()),
+                Some(ReplicaStatus::Created) => return Ok(true),
                 Some(ReplicaStatus::Reserved) => {}
-                None => {
-                    return Err(ServiceError::refused_replica(region));
-                }
+                None => return Ok(false),
             }
             if !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
                 return Err(ServiceError::unconfirmed_replica(region));
             }
         }
     }
-
-    /// Handles a request of the Region `from`. Runs on the leader.
-    pub(crate) async fn handle_region_request(&self, from: &Region, payload: &[u8]) -> Bytes {
-        let question = self.verify_region_request(from, payload);
-        let call = question.as_ref().ok().and_then(RegionRequest::call).cloned();
-        let answer: Answer = match question {
-            Ok(RegionRequest::CreateReplica { partition, account, key_id, replica, call }) => {
-                let claim = self.node.claim(&call.caller, Lane::Forwarded);
-                let decide = || {
-                    let state = self.node.state();
-                    check_partition(&state, partition)?;
-                    self.authorize_replica(&state, key_id, replica, call)?;
-                    check_replica(&state, account, key_id)
-                };
-                in_turn(&claim, decide).await
-            }
-            Ok(RegionRequest::BecomePrimary { key_id, call }) => {
-                let claim = self.node.claim(&call.caller, Lane::Forwarded);
-                in_turn(&claim, || self.can_become_primary(key_id, call)).await
-            }
-            Ok(RegionRequest::MultiRegionRole { account }) => {
-                self.iam.create_multi_region_role(account).await
-            }
-            Ok(RegionRequest::AwaitBackup) => {
-                self.node.await_backup(self.node.applied_index()).await
-            }
-            Err(error) => Err(error),
-        };
-        // Refusals are recorded only in the Region that received the request of the client, which
-        // limits their rate.
-        if let (Ok(()), Some(ForwardedCall { caller, origin, operation, .. })) = (&answer, call) {
-            let context = origin.into_context(Arc::new(caller), None);
-            self.node.record_forwarded(
-                from,
-                &operation,
-                &identity(&context.caller),
-                Some(&context),
-            );
-        }
-        postcard::to_stdvec(&answer).expect("postcard can encode every answer").into()
-    }
-
-    /// Decodes a request of the Region `from`. Verifies the signed request of the client in it, and
-    /// takes the caller from there instead of trusting the other Region.
-    fn verify_region_request(
-        &self,
-        from: &Region,
-        payload: &[u8],
-    ) -> Result<RegionRequest, ServiceError> {
-        let (mut question, attachment) =
-            signed_calls::decode(payload).map_err(|_| ServiceError::internal())?;
-        match (&mut question, attachment) {
-            (
-                RegionRequest::CreateReplica { call, .. }
-                | RegionRequest::BecomePrimary { call, .. },
-                Some(attachment),
-            ) => {
-                let (caller, signed) =
-                    self.authenticator.verify_request(&attachment.request, from)?;
-                call.check(&signed)?;
-                call.caller = Caller::clone(&caller);
-                call.origin.complete(&attachment);
-            }
-            (RegionRequest::CreateReplica { .. } | RegionRequest::BecomePrimary { .. }, None) => {
-                // Without the client's signature, the other Region could name any caller.
-                return Err(ServiceError::internal());
-            }
-            (RegionRequest::MultiRegionRole { .. } | RegionRequest::AwaitBackup, _) => {}
-        }
-        Ok(question)
-    }
 }
 
-/// The policies here may cost much more than those in the Region that has admitted the request.
-async fn in_turn(claim: &Claim, decide: impl FnOnce() -> Answer) -> Answer {
-    let _turn = claim.turn().await?;
-    claim.measure(decide)
-}
-
-impl Kms {
-    /// Checks that the caller of `ReplicateKey` may create the replica in this Region, with the
-    /// requested tags and key policy.
-    fn authorize_replica(
-        &self,
-        state: &Arc<RegionState>,
-        key_id: KeyId,
-        replica: KeyProperties,
-        call: ForwardedCall,
-    ) -> Answer {
-        let (context, request) = call.decode()?;
-        let Request::ReplicateKey(replicate) = &request else {
-            return Err(ServiceError::internal());
-        };
-        let input = self.input_of_change(&context, &request);
-        let mut access = Access::open(Arc::clone(state), input, NamedGrants::default())?;
-        access.allow_creation(replica, !replicate.tags.is_empty())?;
-        let Some(policy) = policies::parse(replicate.policy.as_deref())? else { return Ok(()) };
-        policies::check_principals(&access, &policy)?;
-        if replicate.bypass_policy_lockout_safety_check == Some(true) {
-            return Ok(());
-        }
-        access.check_lockout(Subject::NewKey(replica), &access.arn_of_new(key_id), &policy)
-    }
-}
-
-/// Makes the checks for which the Region of the primary key has the data. Returns whether the other
-/// Region has to check the request as well.
-fn needs_remote_check(
+fn primary_set<'a>(
     state: &RegionState,
-    key: &KeyRecord,
+    key: &'a KeyRecord,
     arn: &KeyArn,
-    region: &Region,
-) -> Result<bool, ServiceError> {
+) -> Result<&'a MultiRegion, ServiceError> {
     let here = state.region();
     let set = key.multi_region.as_ref().filter(|set| set.role(here) == MultiRegionKeyType::Primary);
-    let Some(set) = set else {
-        return Err(ServiceError::not_a_primary_key(arn));
-    };
-    // The state machine refuses a Region that already has a key of the set, and continues with a
-    // replica that is reserved.
-    Ok(region != here && !set.replicas.contains_key(region))
-}
-
-/// Refuses a replica in another partition: accounts, ARNs and key algorithms of one partition are
-/// not valid in another.
-fn check_partition(state: &RegionState, partition: Partition) -> Answer {
-    if state.partition() == partition {
-        return Ok(());
-    }
-    Err(ServiceError::region_of_other_partition(state.region(), partition))
-}
-
-fn check_replica(state: &RegionState, account: AccountId, key_id: KeyId) -> Answer {
-    // A replica key that the primary key does not know can join the set. The state machine decides
-    // this. It needs no room, because it exists already.
-    let is_replica = |key: &KeyRecord| {
-        key.multi_region.as_ref().is_some_and(|set| &set.primary != state.region())
-    };
-    match state.key(key_id) {
-        Some(key) if is_replica(key) => return Ok(()),
-        Some(key) => return Err(ServiceError::key_exists(state.key_arn(key))),
-        None => {}
-    }
-    if state.is_key_quota_reached(account) {
-        return Err(ServiceError::key_quota_of_region(state.region()));
-    }
-    require_room(state, account)
+    set.ok_or_else(|| ServiceError::not_a_primary_key(arn))
 }
 
 /// Returns the metadata of the replica as the other Region creates it: with its own description,

@@ -42,11 +42,14 @@ pub(crate) fn put(
         return Err(ServiceError::policy_of_resource_shares());
     }
     check_name(request.policy_name.as_deref())?;
-    check_principals(access, &Policy::parse(&request.policy, PolicyKind::Key)?)?;
+    let sent = Policy::parse(&request.policy, PolicyKind::Key)?;
+    check_principals(access, &sent)?;
     let policy = principals::pin_principals(&access.state, &request.policy);
     let is_unchecked = request.bypass_policy_lockout_safety_check == Some(true);
     if !is_unchecked {
-        access.check_lockout_of(&key, &Policy::parse_stored(&policy, PolicyKind::Key))?;
+        let is_as_sent = policy == request.policy;
+        let stored = if is_as_sent { sent } else { Policy::parse_stored(&policy, PolicyKind::Key) };
+        access.check_lockout_of(&key, &stored)?;
     }
     let key_id = key.key_id;
     let op = if is_unchecked && access.state.is_protected(key_id) {

@@ -2,8 +2,9 @@
 //! thread of the runtime.
 
 use meridian_crypto::KeyMaterial;
-use meridian_model::AccountId;
+use meridian_identity::Caller;
 use meridian_model::{KeySpec, Response, ServiceError};
+use meridian_system::workload::Lane;
 
 use crate::kms::Kms;
 use crate::kms::operations::key_stores::layer::{OuterLayer, StoreWork};
@@ -50,15 +51,17 @@ impl Work {
     pub(crate) async fn finish(
         self,
         service: &Kms,
-        account: AccountId,
+        caller: &Caller,
     ) -> Result<Response, ServiceError> {
         let key_workers = service.node.key_workers();
+        let account = caller.account;
         match self {
             Self::Done(response) => Ok(response),
-            Self::KeyStore(work) => Box::pin(work.finish(service, account)).await,
+            Self::KeyStore(work) => Box::pin(work.finish(service, caller)).await,
             Self::Private(job) => key_workers.run(account, job).await?,
             Self::NewKey(spec, job) => {
-                let material = key_workers.generate(account, spec).await?;
+                let claim = service.node.claim(caller, Lane::KeyGeneration);
+                let material = key_workers.generate(account, claim, spec).await?;
                 if is_slow(spec) {
                     key_workers.run(account, move || job(material)).await?
                 } else {

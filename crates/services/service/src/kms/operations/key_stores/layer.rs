@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use meridian_crypto::SecretBytes;
 use meridian_crypto::store_ciphertext::{StoreCiphertext, associated_data};
-use meridian_identity::VpcEndpoint;
+use meridian_identity::{Caller, VpcEndpoint};
 use meridian_key_stores::Client;
-use meridian_model::AccountId;
 use meridian_model::key_stores::{BackingKeyUse, Encrypted, RequestMetadata};
 use meridian_model::{Blob, KeyArn, KeyId, Operation, Response, ServiceError};
 use meridian_policy::action::UsesMaterial;
@@ -86,11 +85,11 @@ impl StoreWork {
     pub(crate) async fn finish(
         self,
         service: &Kms,
-        account: AccountId,
+        caller: &Caller,
     ) -> Result<Response, ServiceError> {
         let rest = match self {
             Self::Encrypt(layer, inner) => {
-                let mut response = inner.finish(service, account).await?;
+                let mut response = inner.finish(service, caller).await?;
                 let blob = ciphertext_in(&mut response).ok_or_else(ServiceError::internal)?;
                 let store = service.open_key_store(&layer.store)?;
                 let keys = store.admit(layer.usage.operation)?;
@@ -112,7 +111,7 @@ impl StoreWork {
                 next(hsms.random(len).await.map_err(as_store_error)?)?
             }
         };
-        rest.finish(service, account).await
+        rest.finish(service, caller).await
     }
 }
 

@@ -6,7 +6,7 @@ use meridian_faults::Fault;
 use meridian_faults::api::FaultList;
 use meridian_model::{NodeId, NodeName, Region};
 
-/// Returns the mean time of a message from one Region to another, with the faults that delay the
+/// Returns the least time of a message from one Region to another, with the faults that delay the
 /// whole Regions.
 pub(super) fn one_way(list: &FaultList, from: &Region, to: &Region) -> Duration {
     // No node has this number, so faults of single nodes do not count.
@@ -14,8 +14,7 @@ pub(super) fn one_way(list: &FaultList, from: &Region, to: &Region) -> Duration 
     let faults = list.faults.iter().map(|listed| &listed.fault);
     let links =
         faults.filter(|it| it.affects_message(&any_node(from), &any_node(to))).map(Fault::link);
-    links.map(|link| link.delay + link.jitter / 2).sum::<Duration>()
-        + Duration::from_millis(list.link_delay_ms)
+    links.map(|link| link.delay).sum::<Duration>() + Duration::from_millis(list.link_delay_ms)
 }
 
 #[cfg(test)]
@@ -28,7 +27,7 @@ mod tests {
     fn the_delays_of_whole_regions_add_up() {
         let faults = [
             json!({"kind": "delay", "between": ["us-east-1", "eu-west-1"], "time": "40ms"}),
-            json!({"kind": "delay", "between": ["us-east-1"], "oneWay": true, "jitter": "10ms"}),
+            json!({"kind": "delay", "between": ["us-east-1"], "oneWay": true, "time": "2ms", "jitter": "10ms"}),
             json!({"kind": "delay", "between": ["us-east-1/1"], "time": "1s"}),
             json!({"kind": "hang", "time": "1s"}),
         ];
@@ -36,7 +35,7 @@ mod tests {
         let list = serde_json::from_value(json!({"faults": faults, "ended": [], "linkDelayMs": 1}))
             .unwrap();
         for (from, to, millis) in [
-            ("us-east-1", "eu-west-1", 46),
+            ("us-east-1", "eu-west-1", 43),
             ("eu-west-1", "us-east-1", 41),
             ("us-west-2", "eu-west-1", 1),
         ] {
