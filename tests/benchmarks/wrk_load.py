@@ -71,20 +71,24 @@ def signed(
     return Request(url, "POST", body, dict(request.headers))
 
 
-def measure(
-    request: Request, seconds: int, connections: int = CONNECTIONS, pause_ms: float = 0
-) -> Measured:
-    """Fails unless every response is a success."""
-    script = f"wrk.method = '{request.method}'\n{REPORT}"
+def send(request: Request, script: str, seconds: int, connections: int) -> str:
+    """Runs `wrk` with these further lines of Lua, and returns its output."""
+    script += f"wrk.method = '{request.method}'\n"
     script += f"wrk.body = [==[{request.body}]==]\n" if request.body else ""
     script += NEW_PATH if request.has_new_path else ""
-    script += PAUSE % pause_ms if pause_ms else ""
     headers = [f"--header={name}: {value}" for name, value in request.headers.items()]
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "request.lua")
         file.write_text(script)
         options = ["-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=10s", f"--script={file}"]
-        output = subprocess.check_output(["wrk", *options, *headers, request.url], text=True)
+        return subprocess.check_output(["wrk", *options, *headers, request.url], text=True)
+
+
+def measure(
+    request: Request, seconds: int, connections: int = CONNECTIONS, pause_ms: float = 0
+) -> Measured:
+    """Fails unless every response is a success."""
+    output = send(request, REPORT + (PAUSE % pause_ms if pause_ms else ""), seconds, connections)
     per_second, median_us, p99_us, errors = json.loads(output.splitlines()[-1])
     if errors:
         raise RuntimeError(f"{errors} requests to {request.url} have failed:\n{output}")
