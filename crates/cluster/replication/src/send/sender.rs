@@ -130,8 +130,9 @@ impl<'a> LinkTask<'a> {
         loop {
             let nodes = self.site.nodes_of(self.link);
             problems.retain(|number, _| nodes.all().iter().any(|node| node.name.node == *number));
+            let dialing = self.dialing();
             for peer in nodes.each_once(round).filter(|peer| called.insert(peer.name.node)) {
-                handshakes.push(call_node(self.site, self.link, peer.clone(), self.term));
+                handshakes.push(call_node(self.site, self.link, peer.clone(), self.term, dialing));
             }
             round += 1;
 
@@ -160,6 +161,15 @@ impl<'a> LinkTask<'a> {
                     }
                 }
             }
+        }
+    }
+
+    /// Each new connection costs both sides a TLS handshake, so more of them would only slow down a
+    /// Region that is busy.
+    fn dialing(&self) -> Dialing {
+        match &self.link.status_watch.outgoing.borrow().problem {
+            Some(problem) if !has_answered(problem) => Dialing::Repeatedly,
+            Some(_) | None => Dialing::Once,
         }
     }
 
@@ -197,17 +207,27 @@ impl<'a> LinkTask<'a> {
     }
 }
 
+/// Whether a slow handshake races with new connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Dialing {
+    Once,
+    Repeatedly,
+}
+
 /// Calls one node. If a new connection proves quicker than the handshake, that starts over once.
 async fn call_node<'a>(
     site: &'a LinkContext,
     link: &'a Link,
     peer: PeerNode,
     term: u64,
+    dialing: Dialing,
 ) -> (NodeId, Result<SenderSession<'a>, SessionEnd>) {
     let connected = tokio::select! {
         biased;
         begun = handshake(site, link, &peer, term) => return (peer.name.node, begun),
-        connected = redial::new_connection(site, &peer) => connected,
+        connected = redial::new_connection(site, &peer), if dialing == Dialing::Repeatedly => {
+            connected
+        }
     };
     // Requests would hang on the old connections too.
     link.forget_connections();
@@ -250,9 +270,12 @@ async fn other_than(node: NodeId, mut new_leader: watch::Receiver<NodeId>) -> No
 /// they don't lead, and a node that is down says nothing.
 fn most_telling<'a>(problems: impl Iterator<Item = &'a LinkProblem>) -> Option<&'a LinkProblem> {
     problems.max_by_key(|problem| {
-        let has_answered = !matches!(problem, LinkProblem::Disconnected | LinkProblem::Silent);
-        (problem.needs_operator(), has_answered, **problem != LinkProblem::NoLeader)
+        (problem.needs_operator(), has_answered(problem), **problem != LinkProblem::NoLeader)
     })
+}
+
+const fn has_answered(problem: &LinkProblem) -> bool {
+    !matches!(problem, LinkProblem::Disconnected | LinkProblem::Silent)
 }
 
 /// Returns the problem for the status. After a refusal by the leader, a follower may be the first

@@ -246,6 +246,27 @@ async fn a_link_returns_without_waiting_for_a_handshake_that_the_outage_has_swal
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_region_that_is_only_slow_gets_no_further_connections() {
+    let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
+    plan.timing.connect = 2 * WAIT_MAX;
+    let (relay, address, server) = Relay::start(&plan.ca, &region(EAST), &region(WEST)).await;
+    plan.detours.push((region(EAST), region(WEST), address));
+    let cluster = plan.start().await;
+    let west = cluster.region(WEST);
+    // Without a target, the relay holds the handshake for five heartbeats of the opposite link.
+    let mut status = west.replicator().watch_outgoing(&region(EAST)).expect("linked");
+    for _ in 0..5 {
+        let before = status.borrow().round_trip;
+        drop(status.wait_for(|status| status.round_trip != before).await.expect("linked"));
+    }
+    relay.set_target(&west.nodes[0].name, west.nodes[0].address);
+    replicate(&cluster, 1).await;
+    assert_eq!(relay.greetings(), 0, "each new connection begins with one");
+    cluster.shutdown().await;
+    server.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn links_outlive_transport_keys_that_serve_one_envelope() {
     let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
     plan.timing.transport_keys =

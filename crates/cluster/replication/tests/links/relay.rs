@@ -46,6 +46,7 @@ struct Shared {
     seen: Mutex<Vec<Vec<u8>>>,
     envelopes: watch::Sender<Vec<Envelope>>,
     refusals: watch::Sender<Vec<wire::Refused>>,
+    greetings: Mutex<usize>,
 }
 
 impl Relay {
@@ -65,6 +66,7 @@ impl Relay {
             seen: Mutex::default(),
             envelopes: watch::Sender::default(),
             refusals: watch::Sender::default(),
+            greetings: Mutex::default(),
         };
         let relay = Self { shared: Arc::new(shared) };
         let listener =
@@ -102,6 +104,11 @@ impl Relay {
     /// Returns a watch on the refusals by the receiver so far.
     pub(crate) fn refusals(&self) -> watch::Receiver<Vec<wire::Refused>> {
         self.shared.refusals.subscribe()
+    }
+
+    /// Returns the number of greetings so far.
+    pub(crate) fn greetings(&self) -> usize {
+        *self.shared.greetings.lock()
     }
 
     async fn client(&self) -> wire::link_client::LinkClient<tonic::transport::Channel> {
@@ -163,6 +170,7 @@ impl wire::link_server::Link for Relay {
         &self,
         request: Request<wire::GreetRequest>,
     ) -> Result<Response<wire::GreetReply>, Status> {
+        *self.shared.greetings.lock() += 1;
         self.client().await.greet(request.into_inner()).await
     }
 
