@@ -98,7 +98,7 @@ pub struct Admin {
     admission_obstacle: Arc<Mutex<Option<String>>>,
 }
 
-/// Returns false for the requests that operators use to examine or repair a Region without a quorum.
+/// Returns false for the requests that examine or repair a Region without a quorum.
 const fn needs_confirmed_leader(request: &Administration) -> bool {
     !matches!(
         request,

@@ -188,11 +188,15 @@ impl Scheduler {
         // be from a history that it has lost since, so its newest answer is enough too.
         let mut first: Option<Backlog> = None;
         while start.behind().contains(region) && links.peers().contains(region) {
+            let greeted_at = Instant::now();
             let newest = links.ask_for_backlog(region).await;
             let newest = newest.filter(|backlog| backlog.last_about_access.is_some());
             first = first.or(newest.clone());
 
-            let pause = poll_pause(started.elapsed(), GREETING_PAUSE_MAX);
+            // Every node greets every other one. If that is slow, the machines may be busy, and
+            // need the pause to elect their leaders and open their links.
+            let rest = greeted_at.elapsed().min(GREETING_PAUSE_MAX);
+            let pause = poll_pause(started.elapsed(), GREETING_PAUSE_MAX).max(rest);
             let backlogs: Vec<&Backlog> = first.iter().chain(&newest).collect();
             if let Ok(last_sent) = timeout(pause, self.await_access(region, &backlogs)).await {
                 last_messages.lock().insert(region.clone(), last_sent);
