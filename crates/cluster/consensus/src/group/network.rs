@@ -4,13 +4,14 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::Stream;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
+use futures::stream::{BoxStream, FuturesUnordered};
+use futures::{Stream, StreamExt as _};
 use meridian_model::{Clock as _, NodeId};
 use meridian_storage::raft_types::{LeaderId, Member, Membership, TypeConfig, Vote};
 use meridian_storage::{SnapshotFile, StorageHandle};
 use openraft::RPCTypes;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
@@ -21,6 +22,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
+use tokio::time::timeout;
 use tonic::Code;
 
 use crate::group::core::Core;
@@ -141,6 +143,37 @@ impl PeerClient {
         Ok(response)
     }
 
+    /// Sends a message without entries, and repeats it every heartbeat until one copy is answered.
+    ///
+    /// A late response must count, or slow round trips would leave a working Region without a
+    /// confirmed leader. But the engine sends no other heartbeat meanwhile, and a follower that
+    /// hears nothing starts an election. The engine dates the response from before the first copy,
+    /// so no lease becomes longer.
+    async fn send_heartbeat(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, CallError> {
+        let timing = &self.core.timing;
+        let mut copies = FuturesUnordered::new();
+        copies.push(self.append(request, timing.election_min));
+        loop {
+            if let Ok(Some(first_result)) = timeout(timing.heartbeat, copies.next()).await {
+                return first_result;
+            }
+            // A former leader must not hold up the election of the next one.
+            if self.leads_with(&request.vote) {
+                copies.push(self.append(request, timing.election_min));
+            }
+        }
+    }
+
+    fn leads_with(&self, vote: &Vote) -> bool {
+        let Some(engine) = self.core.engine() else { return false };
+        let receiver = engine.metrics();
+        let metrics = receiver.borrow_watched();
+        metrics.state.is_leader() && metrics.vote == *vote
+    }
+
     async fn ask_vote(
         &self,
         request: &VoteRequest<TypeConfig>,
@@ -219,7 +252,7 @@ fn snapshot_messages(
                 }
             }
         });
-    futures::StreamExt::chain(futures::stream::iter([first]), chunks)
+    futures::stream::iter([first]).chain(chunks)
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerClient {
@@ -228,13 +261,15 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Rpc<AppendResult<TypeConfig>> {
-        // For messages with entries, the engine's own limit of one heartbeat is too short for a
-        // slow disk. The engine enforces neither limit.
-        let deadline =
-            if request.entries.is_empty() { option.hard_ttl() } else { self.core.timing.append };
-        let reply = self.append(&request, deadline).await;
+        // The engine suggests a limit of one heartbeat, which is too short for a slow disk or a
+        // busy machine.
+        let reply = if request.entries.is_empty() {
+            self.send_heartbeat(&request).await
+        } else {
+            self.append(&request, self.core.timing.append).await
+        };
         reply.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, &error))
     }
 

@@ -74,11 +74,12 @@ pub(crate) fn rows(group: &Group) -> Vec<(Vec<u8>, Vec<u8>)> {
     group.state().rows().collect()
 }
 
-/// A fault gate that drops all messages between two groups of nodes, or all messages to one node.
+/// A fault gate that delays messages, or drops those between two groups of nodes or to one node.
 #[derive(Default)]
 pub(crate) struct NetworkFaults {
     isolated: Mutex<BTreeSet<NodeId>>,
     deaf: Mutex<Option<NodeId>>,
+    delay: Mutex<Option<Duration>>,
 }
 
 impl NetworkFaults {
@@ -91,11 +92,20 @@ impl NetworkFaults {
     pub(crate) fn drop_messages_to(&self, node: Option<NodeId>) {
         *self.deaf.lock() = node;
     }
+
+    /// Delays every request and every response.
+    pub(crate) fn delay_messages(&self, delay: Duration) {
+        *self.delay.lock() = Some(delay);
+    }
 }
 
 #[async_trait]
 impl FaultGate for NetworkFaults {
     async fn pass(&self, from: &NodeName, to: &NodeName) -> Result<(), MessageDropped> {
+        let delay = *self.delay.lock();
+        if let Some(delay) = delay {
+            tokio::time::sleep(delay).await;
+        }
         if *self.deaf.lock() == Some(to.node) {
             return Err(MessageDropped);
         }

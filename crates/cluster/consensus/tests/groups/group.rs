@@ -370,25 +370,46 @@ async fn members_are_added_and_removed() {
     cluster.stop_all().await;
 }
 
+/// Waits until `group` knows that its state was current after `moment`.
+async fn wait_until_fresh(group: &Group, moment: Instant) {
+    let until = deadline();
+    while group.freshness().is_none_or(|age| age >= moment.elapsed()) {
+        assert!(Instant::now() < until, "the node is never fresh: {:?}", group.freshness());
+        // There is no notification when the state becomes fresh.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_knows_how_fresh_it_is() {
     let mut cluster = Cluster::start(3).await;
     cluster.propose(&cluster.ids(), &create_key(1)).await;
     let acknowledged = Instant::now();
-    let until = deadline();
     for node in cluster.ids() {
         let group = cluster.group(node);
-        while group.freshness().is_none_or(|age| age >= acknowledged.elapsed()) {
-            assert!(Instant::now() < until, "node {node} is never fresh: {:?}", group.freshness());
-            // There is no notification when the state becomes fresh.
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        wait_until_fresh(&group, acknowledged).await;
         assert!(
             has_key(&group.state(), 1),
             "the state counts as fresh but lacks an acknowledged write"
         );
     }
     cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_stay_fresh_when_round_trips_take_longer_than_a_heartbeat() {
+    // The first entry of a new leader would make them fresh too.
+    let without_elections =
+        Timing { election_min: WAIT_MAX * 2, election_max: WAIT_MAX * 3, ..Timing::default() };
+    let mut cluster = Cluster::start_with(3, without_elections).await;
+    cluster.settled_leader().await;
+    cluster.switch.delay_messages(cluster.timing.heartbeat * 3 / 5);
+    // By then no message from before the delay can be the reason.
+    let later = Instant::now() + cluster.timing.heartbeat * 5;
+    for node in cluster.ids() {
+        wait_until_fresh(&cluster.group(node), later).await;
+    }
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
