@@ -22,17 +22,14 @@ SPEED = 5
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """One process runs all tests of a file, in their order. Slow ones are spread, unless they use the shared cluster.
+    """One process runs all tests of a file, in their order. Only slow ones are spread.
 
     Files with processes of their own are first, so that no idle cluster takes processor time from them.
     """
     shared = {item.path for item in items if "cluster" in item.fixturenames}
     items.sort(key=lambda item: item.path in shared)
     for item in items:
-        if "cluster" in item.fixturenames and groups.group_of(item) != "shared":
-            # Otherwise every worker starts twelve nodes for a few tests, and they starve.
-            item.add_marker(pytest.mark.xdist_group("twelve_nodes"))
-        elif not (item.get_closest_marker("slow") or item.get_closest_marker("timed")):
+        if groups.group_of(item) != "slow":
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 

@@ -106,6 +106,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> collections.abc.Iterator[
         f"--openid-issuer={by_file.url}={keys_file}",
         f"--openid-issuer={by_url.url}={server.url('keys')}",
         f"--openid-issuer={down.url}={server.url('down')}",
+        regions=REGIONS[:1],
     )
     cluster.start()
     world = World(cluster, server, keys_file, by_file, by_url, down)

@@ -228,7 +228,7 @@ def allow(**statement: object) -> str:
 def kms(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kms]:
     folder = tmp_path_factory.mktemp("kms")
     PROVIDER.write_keys(folder / "keys.json")
-    kms = Kms(folder, f"--openid-issuer={PROVIDER.url}={folder}/keys.json")
+    kms = Kms(folder, f"--openid-issuer={PROVIDER.url}={folder}/keys.json", regions=REGIONS[:1])
     kms.start()
     try:
         kms.create_resources()

@@ -97,6 +97,7 @@ def test_a_gateway_keeps_reaching_its_nodes(tmp_path, ulimit):
     assert "Too many open files" not in (tmp_path / "gateway.log").read_text()
 
 
+@pytest.mark.timed
 def test_a_local_cluster_serves_past_idle_connections(tmp_path, ulimit):
     ulimit("-n 1024")
     with announced(tmp_path, "dev", "--ephemeral", "--listen=127.0.0.1:0") as ready:

@@ -14,6 +14,7 @@ def check(use, shell):
     assert use.missing_lines(output) == [], output
 
 
+@pytest.mark.timed
 def test_encrypt_here_decrypt_there(tmp_path):
     if used := used_ports(range(7600, 7605)):
         pytest.skip(f"the README needs the ports {used}: stop `cargo dev`")

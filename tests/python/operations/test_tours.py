@@ -93,8 +93,7 @@ def steps_of(lines):
     yield Step("\n".join(waiting))
 
 
-@pytest.mark.slow
-@pytest.mark.xdist_group("twelve_nodes")
+@pytest.mark.timed
 def test_the_tours(local):
     sections = [section.split("\n", 1) for page in PAGES for section in page.read_text().split("\n## ")[1:]]
     assert LEFT_OUT.keys() <= dict(sections).keys()

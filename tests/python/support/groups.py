@@ -30,14 +30,14 @@ _is_guarded = False
 
 
 def group_of(item: pytest.Item) -> str:
+    if "cluster" in item.fixturenames:
+        # A test that can be skipped needs something that only CI installs.
+        needs_more = any(map(item.get_closest_marker, [*MARKERS, "programs", "skipif"]))
+        # The twelve nodes must log no warning, which they can't promise beside other clusters.
+        return "timed" if needs_more else "shared"
     for marker in MARKERS:
         if item.get_closest_marker(marker):
             return marker
-    # A test that can be skipped needs something that only CI installs.
-    needs_more = item.get_closest_marker("programs") or item.get_closest_marker("skipif")
-    if "cluster" in item.fixturenames:
-        # The twelve nodes must log no warning, which they can't promise beside other clusters.
-        return "timed" if needs_more else "shared"
     if any(map(item.path.match, RECOVERY_FILES)):
         return "recovery"
     return "deployments"

@@ -97,9 +97,12 @@ class LocalCluster:
     """Four Regions of three nodes, one of them in another partition; `gateway` serves all of them, `ports[region]` one.
 
     `tls_gateway` serves all of them over HTTPS, with a certificate by the authority in `ca_file`.
+
+    Twelve nodes in one process starve beside the clusters of other tests. Pass fewer `regions`, or mark the test `timed`.
     """
 
-    def __init__(self, folder: pathlib.Path, *options):
+    def __init__(self, folder: pathlib.Path, *options, regions=REGIONS):
+        self.regions = regions
         self.log_path = folder / "meridian.log"
         self.folder = folder
         self.options = options
@@ -113,7 +116,7 @@ class LocalCluster:
 
     @property
     def tls_port(self) -> int:
-        return self.first_port + 1 + len(REGIONS)
+        return self.first_port + 1 + len(self.regions)
 
     @property
     def tls_gateway(self) -> str:
@@ -126,11 +129,11 @@ class LocalCluster:
 
     @property
     def ports(self):
-        return {region: self.first_port + 1 + index for index, region in enumerate(REGIONS)}
+        return {region: self.first_port + 1 + index for index, region in enumerate(self.regions)}
 
     def start(self):
         """Starts and waits until every Region is ready."""
-        self.first_port = free_ports(2 * (1 + len(REGIONS)))
+        self.first_port = free_ports(2 * (1 + len(self.regions)))
         self._spawn()
         try:
             await_start(self.process, self._is_up, self.log_path)
@@ -141,7 +144,7 @@ class LocalCluster:
     def _spawn(self):
         command = [
             binary(), "dev", *self.options, "--nodes-per-region", str(NODES),
-            "--listen", f"127.0.0.1:{self.first_port}", "--regions", ",".join(REGIONS),
+            "--listen", f"127.0.0.1:{self.first_port}", "--regions", ",".join(self.regions),
             "--tls", "--tls-port", str(self.tls_port), "--tls-name", "kms.us-east-1.amazonaws.com",
             "--attestation-root", "attestation-root.pem",
         ]

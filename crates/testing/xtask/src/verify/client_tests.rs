@@ -71,7 +71,7 @@ impl Group {
                 pytest.arg("--numprocesses=4"); // they mostly wait
             }
             Self::Timed => {
-                tools::provide(&[&tools::SEAWEEDFS]);
+                tools::provide(&[&tools::SEAWEEDFS, &tools::SOFTHSM, &tools::OPENSC]);
                 pytest.arg("--numprocesses=1"); // two clusters would delay each other
             }
             Self::Released => {
