@@ -46,6 +46,7 @@ pub(crate) fn depends_on_state(refusal: &ServiceError) -> bool {
         ErrorCode::KmsInternal
             | ErrorCode::DependencyTimeout
             | ErrorCode::ServiceUnavailable
+            | ErrorCode::Throttling
             | ErrorCode::Validation
     )
 }
@@ -142,5 +143,17 @@ impl NodeContext {
             return LeaderReply::NotLeader;
         }
         LeaderReply::Refused(error, audit_context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Confirming the leader would make the caller wait for the very work that has throttled it.
+    #[test]
+    fn a_throttled_change_is_refused_without_a_confirmation() {
+        assert!(!depends_on_state(&ServiceError::too_many_operations()));
+        assert!(depends_on_state(&ServiceError::new(ErrorCode::NotFound, "no such key")));
     }
 }
