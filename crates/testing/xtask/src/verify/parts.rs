@@ -9,10 +9,12 @@ use anyhow::{Context, Result, ensure};
 use crate::command;
 
 /// The steps of each part. The parts should take about the same time.
-const PARTS: [&[&str]; 3] = [
-    &["deployments", "compose", "runbook", "compose-uses"],
-    &["packages", "programs", "timed"],
-    &["chaos", "console", "operations"],
+const PARTS: [&[&str]; 5] = [
+    &["deployments"],
+    &["packages", "compose", "runbook", "compose-uses"],
+    &["timed"],
+    &["chaos", "operations"],
+    &["console", "programs"],
 ];
 
 /// An index into [`PARTS`].
