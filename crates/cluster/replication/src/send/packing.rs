@@ -1,6 +1,6 @@
 //! Turns rows of the outbox into the entries of an envelope.
 //!
-//! This happens only when they are sent, and the result isn't kept. So key material is in clear
+//! This happens only when they are sent, and the result isn't kept. So key material is in plaintext
 //! only between opening and resealing it.
 
 use std::time::Instant;

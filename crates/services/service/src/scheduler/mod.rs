@@ -53,7 +53,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum number of events that are published per round.
 const EVENTS_PER_ROUND: usize = 1_000;
-/// Events that wait for the audit trail together. One by one, they would fall behind on a busy node.
+/// Events that wait for the audit trail together. One by one, they would lag on a busy node.
 const EVENTS_PER_WRITE: usize = 25;
 
 /// Runs the background work of all services on one node.
