@@ -127,7 +127,8 @@ fn listing(listed: &SetAsideChanges) -> String {
 
 fn describe(change: &SetAsideChange) -> String {
     let SetAsideChange { id, identity, account, .. } = change;
-    let mut text = format!("{id}  {identity}\n  account {account}, {}\n", change.summary());
+    let account = account.map(|id| format!("account {id}, ")).unwrap_or_default();
+    let mut text = format!("{id}  {identity}\n  {account}{}\n", change.summary());
     for difference in change.differences() {
         let _ = writeln!(
             text,

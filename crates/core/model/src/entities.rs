@@ -94,23 +94,101 @@ impl OrganizationPath {
     pub fn root(&self) -> &str {
         self.0.split('/').nth(1).unwrap_or_default()
     }
+
+    /// Returns the organization, and then each unit on the way down to the account.
+    pub fn units(&self) -> impl Iterator<Item = Unit> {
+        let organization = self.organization();
+        let ids = self.0.split_terminator('/').skip(2);
+        let nested = ids.map(move |id| Unit(format!("{organization}/{id}").into()));
+        std::iter::once(Unit(organization.into())).chain(nested)
+    }
 }
 
 fn is_organization_path(text: &str) -> bool {
-    let is_word = |word: &str, shortest: usize| {
-        (shortest..=32).contains(&word.len())
-            && word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
-    };
-    let is_unit = |unit: &&str| {
-        let words = unit.strip_prefix("ou-").and_then(|rest| rest.split_once('-'));
-        words.is_some_and(|(root, own)| is_word(root, 4) && is_word(own, 8))
-    };
     let ids: Vec<&str> = text.split('/').collect();
     let [organization, root, units @ .., ""] = &ids[..] else { return false };
-    organization.strip_prefix("o-").is_some_and(|id| is_word(id, 10))
-        && root.strip_prefix("r-").is_some_and(|id| is_word(id, 4))
+    is_organization_id(organization)
+        && root.strip_prefix("r-").is_some_and(|id| is_id_part(id, 4))
         && units.len() <= 5
-        && units.iter().all(is_unit)
+        && units.iter().all(|unit| is_unit_id(unit))
+}
+
+fn is_organization_id(text: &str) -> bool {
+    text.strip_prefix("o-").is_some_and(|id| is_id_part(id, 10))
+}
+
+fn is_unit_id(text: &str) -> bool {
+    let parts = text.strip_prefix("ou-").and_then(|rest| rest.split_once('-'));
+    parts.is_some_and(|(root, own)| is_id_part(root, 4) && is_id_part(own, 8))
+}
+
+fn is_id_part(text: &str, length_min: usize) -> bool {
+    (length_min..=32).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
+}
+
+text_id!(
+    /// A whole organization (`o-…`), or one of its organizational units (`o-…/ou-…`). It leaves out
+    /// the IDs in between, so that two spellings of a path can't name two different units.
+    Unit,
+    "organization or unit",
+    |text| match text.split_once('/') {
+        Some((organization, unit)) => is_organization_id(organization) && is_unit_id(unit),
+        None => is_organization_id(text),
+    }
+);
+
+impl Unit {
+    /// Returns whether this is the unit itself, or its organization.
+    #[must_use]
+    pub fn includes(&self, unit: &Self) -> bool {
+        self == unit || unit.0.split('/').next() == Some(self.as_str())
+    }
+}
+
+/// What a service control policy is attached to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PolicyTarget {
+    /// One account.
+    Account(AccountId),
+    /// All accounts in an organization, or in a unit and the units below it.
+    Unit(Unit),
+}
+
+impl PolicyTarget {
+    /// Returns the target for a sentence, such as "account 111122223333".
+    #[must_use]
+    pub fn described(&self) -> String {
+        match self {
+            Self::Account(account) => format!("account {account}"),
+            Self::Unit(unit) if unit.0.contains('/') => format!("unit {unit}"),
+            Self::Unit(organization) => format!("organization {organization}"),
+        }
+    }
+}
+
+/// Also accepts the whole path of a root or a unit.
+impl FromStr for PolicyTarget {
+    type Err = ParseIdError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if !text.starts_with("o-") {
+            return text.parse().map(Self::Account);
+        }
+        match OrganizationPath::complete(text).ok().and_then(|path| path.units().last()) {
+            Some(unit) => Ok(Self::Unit(unit)),
+            None => text.parse().map(Self::Unit),
+        }
+    }
+}
+
+impl fmt::Display for PolicyTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Account(account) => account.fmt(f),
+            Self::Unit(unit) => unit.fmt(f),
+        }
+    }
 }
 
 text_id!(
@@ -362,6 +440,23 @@ mod tests {
         let too_deep = format!("{unit}{}", "ou-ab12-22222222/".repeat(5));
         for text in ["", "o-short", "O-A1B2C3D4E5", "o-a1b2c3d4e5/ou-ab12-11111111", &too_deep] {
             assert!(OrganizationPath::complete(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn every_spelling_of_a_unit_names_the_same_target() {
+        let (organization, unit) = ("o-a1b2c3d4e5", "o-a1b2c3d4e5/ou-ab12-22222222");
+        for (text, target) in [
+            ("111122223333", "111122223333"),
+            (organization, organization),
+            ("o-a1b2c3d4e5/r-ab12/", organization),
+            (unit, unit),
+            ("o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/ou-ab12-22222222", unit),
+        ] {
+            assert_eq!(text.parse::<PolicyTarget>().expect(text).to_string(), target);
+        }
+        for text in ["", "o-short", "ou-ab12-22222222", "o-a1b2c3d4e5/ou-1"] {
+            assert!(text.parse::<PolicyTarget>().is_err(), "{text}");
         }
     }
 

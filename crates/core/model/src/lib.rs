@@ -24,7 +24,8 @@ pub use blob::{Blob, SecretBlob, SecretString};
 pub use call::{KmsRequest, Request, Response};
 pub use clock::Clock;
 pub use entities::{
-    AccessKeyId, EntityKind, EntityName, EntityPath, OrganizationPath, PolicyArn, UniqueId,
+    AccessKeyId, EntityKind, EntityName, EntityPath, OrganizationPath, PolicyArn, PolicyTarget,
+    UniqueId, Unit,
 };
 pub use enums::*;
 pub use error::{ErrorCode, ServiceError};

@@ -64,8 +64,9 @@ pub struct PolicySet<'a> {
     pub session: &'a [Arc<Policy>],
     /// The policy of the endpoint that the request came through.
     pub endpoint: Option<&'a Policy>,
-    /// The service control policies of the principal's account. Without any, it is not limited.
-    pub control: &'a [Arc<Policy>],
+    /// The service control policies of each level above the principal that has any: its
+    /// organization, its organizational units and its account.
+    pub control: &'a [Vec<Arc<Policy>>],
 }
 
 /// A request to be authorized, without its action and its resource.
@@ -176,12 +177,13 @@ impl Inquiry<'_> {
     /// The reason, if the request is denied.
     pub fn check_part(&self, action: &str, part: &str) -> Result<(), Denial> {
         let PolicySet { resource, identity, boundary, session, endpoint, control } = self.policies;
-        let mut policies = (control.iter().map(|policy| (&**policy, Layer::ServiceControl)))
-            .chain(resource.map(|policy| (policy, layer_of(policy))))
-            .chain(identity.iter().map(|policy| (&**policy, Layer::Identity)))
-            .chain(session.iter().map(|policy| (&**policy, Layer::Session)))
-            .chain(boundary.map(|policy| (policy, Layer::Boundary)))
-            .chain(endpoint.map(|policy| (policy, Layer::Endpoint)));
+        let mut policies =
+            (control.iter().flatten().map(|policy| (&**policy, Layer::ServiceControl)))
+                .chain(resource.map(|policy| (policy, layer_of(policy))))
+                .chain(identity.iter().map(|policy| (&**policy, Layer::Identity)))
+                .chain(session.iter().map(|policy| (&**policy, Layer::Session)))
+                .chain(boundary.map(|policy| (policy, Layer::Boundary)))
+                .chain(endpoint.map(|policy| (policy, Layer::Endpoint)));
         let steps = Steps::of_decision();
         let context = steps.limit(self.context);
         let denying = with_lower_case(action, |lower| {
@@ -268,13 +270,20 @@ impl Inquiry<'_> {
         }
     }
 
-    /// Checks that no service control policy denies the request, and that one of them allows it.
+    /// Checks that no service control policy denies the request, and that every level has one that
+    /// allows it (AWS Organizations User Guide, "SCP evaluation").
     fn check_control_policies(&self, input: &StatementInput<'_>) -> Result<(), Cause> {
-        let mut is_allowed = self.policies.control.is_empty();
-        for policy in self.policies.control {
-            is_allowed |= check_policy(policy, input, Layer::ServiceControl)?.is_some();
+        // A level without an Allow doesn't end the loop, because a Deny further down is the cause
+        // that AWS reports.
+        let mut is_allowed_by_all = true;
+        for level in self.policies.control {
+            let mut is_allowed = false;
+            for policy in level {
+                is_allowed |= check_policy(policy, input, Layer::ServiceControl)?.is_some();
+            }
+            is_allowed_by_all &= is_allowed;
         }
-        if is_allowed { Ok(()) } else { Err(Cause::NoAllow(Layer::ServiceControl)) }
+        if is_allowed_by_all { Ok(()) } else { Err(Cause::NoAllow(Layer::ServiceControl)) }
     }
 
     /// Evaluates the policies of the resource and of the principal. Returns an error if one of them

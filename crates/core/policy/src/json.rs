@@ -106,8 +106,11 @@ impl<'de> Visitor<'de> for JsonVisitor {
         }
         let mut names: Vec<&str> = members.iter().map(|(name, _)| &**name).collect();
         names.sort_unstable();
-        if names.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(A::Error::custom("an object has two members of the same name"));
+        if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+            let name = pair[0].escape_debug();
+            return Err(A::Error::custom(format!(
+                "the field {name} appears twice in the object that ends"
+            )));
         }
         Ok(Json::Object(members))
     }

@@ -25,6 +25,7 @@ mod key_uses;
 pub mod layout;
 pub mod managed;
 pub mod managed_keys;
+pub mod mistakes;
 mod pattern;
 pub mod pinning;
 pub mod principal;

@@ -37,6 +37,8 @@ pub struct OutgoingStatus {
     pub connected: bool,
     /// Node of the other Region in the last session.
     pub peer_leader: Option<NodeId>,
+    /// The newest message format that this node of the other Region reads.
+    pub peer_message_format: Option<u32>,
     /// Sequence number of the newest message that the other Region is known to have applied.
     pub last_acked: u64,
     /// Number of messages that were sent and are not yet acknowledged.
@@ -148,6 +150,9 @@ pub enum LinkProblem {
          them again"
     )]
     PeerTooOld,
+    /// The other Region would ignore the policies of organizations and units.
+    #[error("the other Region is too old for the policies of organizations; upgrade it")]
+    PeerLacksUnitPolicies,
     /// The other Region violated the protocol.
     #[error("the other Region violated the protocol: {0}")]
     PeerProtocol(&'static str),
@@ -234,6 +239,7 @@ impl LinkProblem {
             Self::Certificate(_)
             | Self::NoCommonVersion { .. }
             | Self::PeerTooOld
+            | Self::PeerLacksUnitPolicies
             | Self::PeerProtocol(_)
             | Self::CannotOpenMaterial
             | Self::PeerLostState { .. }

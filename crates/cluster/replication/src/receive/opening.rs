@@ -124,6 +124,11 @@ impl<'a> Opener<'a> {
         // During a rolling upgrade, some nodes here couldn't read the command.
         let format = message.format();
         if format > envelope::OLDEST_MESSAGE_FORMAT && format > self.site.local.state().format() {
+            if !message.can_be_skipped() {
+                let from = &self.route.from;
+                tracing::warn!(%from, "a link waits until all nodes of this Region are upgraded");
+                return Err(Reason::Message);
+            }
             return Ok(Delivered::Plain(Message::NOTHING));
         }
         match (message, &entry.sealed) {

@@ -47,8 +47,11 @@ impl Packer<'_> {
         let revocation = self.state.revocation_instead_of(&row.message);
         let mut message = revocation.unwrap_or_else(|| row.message.clone());
         let client_request = self.settle_offer(&mut message);
-        // Holding a message back for an older Region would hold up the revocations behind it.
         if u32::from(message.format()) > self.peer.message_format {
+            if !message.can_be_skipped() {
+                return Err(LinkProblem::PeerLacksUnitPolicies);
+            }
+            // Holding the message back would hold up the revocations behind it.
             message = Message::NOTHING;
         }
         self.add_proof(&mut message, row.sequence);

@@ -225,6 +225,7 @@ impl<'a> SenderSession<'a> {
         link.status_watch.outgoing.send_modify(|status| {
             status.connected = true;
             status.peer_leader = Some(self.node);
+            status.peer_message_format = Some(self.peer.message_format);
             status.last_acked = self.last_acked;
             status.sessions += 1;
             status.problem = None;

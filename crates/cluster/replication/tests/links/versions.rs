@@ -1,9 +1,11 @@
 //! Regions with different builds: a Region that is too old or too new gets no session, and both
 //! sides say why.
 
+use meridian_model::{PolicyTarget, Unit};
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{Hello, LinkFrame, Reason, Refused, VERSION_MAX, VERSION_MIN};
 use meridian_replication::{AskError, LinkProblem, OutgoingStatus, VersionRange};
+use meridian_state::records::accounts::{AccountChange, UnitPolicyRecord};
 use meridian_state::records::messages::Delivered;
 use meridian_state::records::rows::IdentityRowId;
 use meridian_state::records::set_aside::{Listing, Origin, SetAsideMessage};
@@ -130,6 +132,37 @@ async fn the_previous_release_skips_newer_messages_and_catches_up_after_its_upgr
     reconnect(&middle).await;
     east.log.commit(Op::SendDigests { to: region(WEST) }).expect("accepted");
     west.log.until("the set-aside row", |state| state.set_aside().len() == 1).await;
+    middle.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_previous_release_never_skips_the_policy_of_a_unit() {
+    let middle = connected_cluster().await;
+    let (east, west) = (middle.cluster.region(EAST), middle.cluster.region(WEST));
+    for here in [east, west] {
+        let regions = [EAST, WEST].map(region).into();
+        let list = IdentityChange::SetRegions { home: region(EAST), regions };
+        here.log.commit(Op::Identity(Box::new(list))).expect("accepted");
+    }
+    west.log.until("the identities", |state| state.identity_record().is_some()).await;
+    middle.relay.tamper_answers(|frame| {
+        if let Some(Body::Welcome(welcome)) = frame.body.as_mut() {
+            welcome.message_format = 15;
+        }
+    });
+    reconnect(&middle).await;
+    let unit: Unit = "o-a1b2c3d4e5".parse().unwrap();
+    let policy =
+        UnitPolicyRecord { unit: unit.clone(), name: "p".parse().unwrap(), document: "{}".into() };
+    let change = IdentityChange::Account(AccountChange::AttachUnitPolicy(policy));
+    east.log.commit(Op::Identity(Box::new(change))).expect("accepted");
+    until_problem(east, LinkProblem::PeerLacksUnitPolicies).await;
+
+    middle.relay.tamper_answers(|_| ());
+    let target = PolicyTarget::Unit(unit);
+    west.log
+        .until("the policy", |state| state.identities().control_policies(&target).len() == 2)
+        .await;
     middle.shutdown().await;
 }
 

@@ -171,13 +171,14 @@ impl Inquiry<'_> {
             policies.iter().enumerate().map(move |(index, policy)| (layer, index, &**policy))
         };
         let one = |layer, policy: Option<&'a Policy>| policy.map(|policy| (layer, 0, policy));
+        let control = self.policies.control.iter().flatten().enumerate();
         resource
             .into_iter()
             .chain(many(Layer::Identity, self.policies.identity))
             .chain(one(Layer::Boundary, self.policies.boundary))
             .chain(many(Layer::Session, self.policies.session))
             .chain(one(Layer::Endpoint, self.policies.endpoint))
-            .chain(many(Layer::ServiceControl, self.policies.control))
+            .chain(control.map(|(index, policy)| (Layer::ServiceControl, index, &**policy)))
             .map(|(layer, index, policy)| (PolicyPlace { layer, index }, policy))
     }
 

@@ -14,7 +14,7 @@ use meridian_model::{
 use meridian_policy::StoredPolicy;
 use serde::{Deserialize, Serialize};
 
-use crate::records::accounts::AccountChange;
+use crate::records::accounts::{AccountChange, UNIT_POLICY_FORMAT};
 use crate::records::identities::{AccessKeyStatus, PROVIDER_FORMAT, Tags};
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::set_aside::{SET_ASIDE_FORMAT, SetAsideChoice};
@@ -286,6 +286,9 @@ impl IdentityChange {
     pub const fn format(&self) -> u8 {
         match self {
             Self::DecideSetAside(_) => SET_ASIDE_FORMAT,
+            Self::Account(
+                AccountChange::AttachUnitPolicy(_) | AccountChange::DetachUnitPolicy(..),
+            ) => UNIT_POLICY_FORMAT,
             Self::Account(_) => OWNERSHIP_FORMAT,
             Self::AttachUnknownPolicy { .. } => 14,
             Self::ReplaceSessionKeys(_) => 5,

@@ -9,6 +9,7 @@ use meridian_crypto::{SealedSecret, SecretBinding, SessionKeyId};
 use meridian_model::{AccessKeyId, AccountId, Timestamp, UniqueId};
 use serde::{Deserialize, Serialize};
 
+use crate::records::accounts::UNIT_POLICY_FORMAT;
 use crate::records::identities::{
     AccessKeyRecord, AccessKeyStatus, PROVIDER_FORMAT, SessionKeyRecord,
 };
@@ -137,6 +138,7 @@ impl IdentityRowId {
     /// Returns the version of the encoding of messages that introduced the table of this row.
     fn format(&self) -> u8 {
         match self {
+            Self::UnitPolicy(..) => UNIT_POLICY_FORMAT,
             Self::Membership(_) | Self::ControlPolicy(..) => OWNERSHIP_FORMAT,
             _ if self.is_known_to_all() => 3,
             _ => PROVIDER_FORMAT,
@@ -158,6 +160,11 @@ impl IdentityMessage {
             Self::Secret(reference) => reference.format(),
             Self::SetAside(_) => SET_ASIDE_FORMAT,
         }
+    }
+
+    /// Returns whether this stores or deletes one of the identities.
+    pub(crate) const fn changes_a_row(&self) -> bool {
+        matches!(self, Self::Put(_) | Self::Delete(_))
     }
 
     /// Returns the message for a new or changed row.
@@ -183,6 +190,7 @@ impl IdentityMessage {
             | IdentityRow::AccountAlias(_)
             | IdentityRow::Membership(_)
             | IdentityRow::ControlPolicy(_)
+            | IdentityRow::UnitPolicy(_)
             | IdentityRow::OidcProvider(_) => Self::Put(row.clone()),
         }
     }

@@ -120,7 +120,7 @@ impl IdentityChange {
                 AccountChange::Join(_)
                 | AccountChange::Leave(_)
                 | AccountChange::AttachPolicy(_)
-                | AccountChange::DetachPolicy(..),
+                | AccountChange::DetachPolicy(..) | AccountChange::AttachUnitPolicy(_) | AccountChange::DetachUnitPolicy(..),
             ) => true,
 
             Self::SetRegions { .. }

@@ -333,6 +333,15 @@ impl Message {
     }
 }
 
+impl Message {
+    /// Returns whether a Region that can't read this message may do without it. A Region that skips
+    /// an identity row would take its copy for complete, and would never enforce that row.
+    #[must_use]
+    pub fn can_be_skipped(&self) -> bool {
+        !matches!(self, Self::Identity(message) if message.changes_a_row())
+    }
+}
+
 impl Delivered {
     /// Returns the version of the encoding of commands that introduced this message.
     pub(crate) fn format(&self) -> u8 {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use meridian_model::{
-    AccountId, EntityName, KeyId, KeyStoreId, OrganizationPath, Region, Timestamp,
+    AccountId, EntityName, KeyId, KeyStoreId, OrganizationPath, PolicyTarget, Region, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -69,10 +69,10 @@ pub enum Action {
     JoinOrganization(AccountId, OrganizationPath),
     /// The end of an account's membership in its organization.
     LeaveOrganization(AccountId),
-    /// A service control policy for an account, with this name and this SHA-256 hash of its text.
-    AttachControlPolicy(AccountId, EntityName, String),
+    /// A service control policy with this name and this SHA-256 hash of its text.
+    AttachControlPolicy(PolicyTarget, EntityName, String),
     /// The removal of the policy with this name.
-    DetachControlPolicy(AccountId, EntityName),
+    DetachControlPolicy(PolicyTarget, EntityName),
     /// The decision about set-aside identities that has this SHA-256 hash.
     DecideSetAside(String),
 }
@@ -102,10 +102,10 @@ impl fmt::Display for Action {
                 write!(f, "join-organization:{account}:{path}")
             }
             Self::LeaveOrganization(account) => write!(f, "leave-organization:{account}"),
-            Self::AttachControlPolicy(account, name, hash) => {
-                write!(f, "attach-policy:{account}:{name}:{hash}")
+            Self::AttachControlPolicy(target, name, hash) => {
+                write!(f, "attach-policy:{target}:{name}:{hash}")
             }
-            Self::DetachControlPolicy(account, name) => write!(f, "detach-policy:{account}:{name}"),
+            Self::DetachControlPolicy(target, name) => write!(f, "detach-policy:{target}:{name}"),
             Self::DecideSetAside(hash) => write!(f, "decide-set-aside:{hash}"),
         }
     }
@@ -149,15 +149,12 @@ impl FromStr for Action {
                 account.parse().ok().zip(path).map(|(id, path)| Self::JoinOrganization(id, path))
             }
             ["leave-organization", account] => account.parse().ok().map(Self::LeaveOrganization),
-            ["attach-policy", account, policy] => {
-                policy.split_once(':').and_then(|(name, text)| {
-                    let (account, name) = policy_of(account, name)?;
-                    Some(Self::AttachControlPolicy(account, name, hash(text)?))
-                })
-            }
-            ["detach-policy", account, name] => {
-                policy_of(account, name).map(|(id, name)| Self::DetachControlPolicy(id, name))
-            }
+            ["attach-policy", target, policy] => policy.split_once(':').and_then(|(name, text)| {
+                let (target, name) = policy_of(target, name)?;
+                Some(Self::AttachControlPolicy(target, name, hash(text)?))
+            }),
+            ["detach-policy", target, name] => policy_of(target, name)
+                .map(|(target, name)| Self::DetachControlPolicy(target, name)),
             ["decide-set-aside", choice] => hash(choice).map(Self::DecideSetAside),
             _ => None,
         };
@@ -165,8 +162,8 @@ impl FromStr for Action {
     }
 }
 
-fn policy_of(account: &str, name: &str) -> Option<(AccountId, EntityName)> {
-    account.parse().ok().zip(name.parse().ok())
+fn policy_of(target: &str, name: &str) -> Option<(PolicyTarget, EntityName)> {
+    target.parse().ok().zip(name.parse().ok())
 }
 
 fn hexadecimal(text: &str, digits: usize) -> Option<String> {

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use meridian_crypto::{DomainKeyId, SessionKeyId, WrappedDomainKey};
 use meridian_model::{
     AccessKeyId, AccountId, AliasName, EntityName, GrantId, KeyId, KeyMaterialId, KeyStoreId,
-    Partition, Region, Timestamp, UniqueId,
+    Partition, Region, Timestamp, UniqueId, Unit,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::records::accounts::{ControlPolicyRecord, MembershipRecord};
+use crate::records::accounts::{ControlPolicyRecord, MembershipRecord, UnitPolicyRecord};
 use crate::records::command::DecodeError;
 use crate::records::credential_usage::{Credential, CredentialUse, UseTracking};
 use crate::records::grants::GrantRecord;
@@ -214,7 +214,10 @@ impl IdentityRow {
             Self::OidcProvider(row) => Some(row.account),
             Self::Membership(row) => Some(row.account),
             Self::ControlPolicy(row) => Some(row.account),
-            Self::Regions(_) | Self::PolicyVersion(_) | Self::SessionKey(_) => None,
+            Self::Regions(_)
+            | Self::PolicyVersion(_)
+            | Self::SessionKey(_)
+            | Self::UnitPolicy(_) => None,
         }
     }
 }
@@ -283,6 +286,7 @@ id_parts! {
     AliasName: true, |name| name.as_str().as_bytes();
     EntityName: true, |name| name.as_str().as_bytes();
     UniqueId: true, |id| id.as_str().as_bytes();
+    Unit: true, |unit| unit.as_str().as_bytes();
     AccessKeyId: true, |id| id.as_str().as_bytes();
     IdentityRowId: true, |id| &id.encode();
     String: true, |text| text.as_bytes();

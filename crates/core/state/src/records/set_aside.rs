@@ -77,7 +77,7 @@ pub struct Listing {
     pub position: u64,
     /// When the row was set aside.
     pub at: Timestamp,
-    /// The account whose requests it restricts.
+    /// The account that the row belongs to, or [`Self::no_account`].
     pub account: AccountId,
     /// The row's ID among the identities.
     pub row: IdentityRowId,
@@ -87,6 +87,17 @@ pub struct Listing {
 }
 
 impl Listing {
+    /// Returns what a listing has in `account` for a row that belongs to no account.
+    pub(crate) fn no_account() -> AccountId {
+        "000000000000".parse().expect("twelve digits")
+    }
+
+    /// Returns the account whose requests the row restricts. `None` stands for all accounts: any of
+    /// them can join the unit that a policy is attached to.
+    #[must_use]
+    pub const fn restricted(&self) -> Option<AccountId> {
+        if matches!(self.row, IdentityRowId::UnitPolicy(..)) { None } else { Some(self.account) }
+    }
     /// Sorts the versions of one row from one origin, so that the one in force comes last. An edit
     /// must not hide the earlier version while the `own` copy lacks that edit.
     pub(crate) fn order(&self, own: Option<&Record>) -> (u64, bool, Option<Rank>) {

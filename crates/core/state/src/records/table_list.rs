@@ -11,7 +11,7 @@ macro_rules! region_tables {
             rows #[derive(Clone, Debug, PartialEq, Eq)] Row;
             ids #[derive(Clone, Debug, PartialEq, Eq)] RowId;
             storage RegionTables;
-            nested 14..=21 | 36..=38 | 95..=96 Identity(IdentityRow, IdentityRowId)
+            nested 14..=21 | 36..=38 | 95..=96 | 142..=142 Identity(IdentityRow, IdentityRowId)
                 in identities: IdentityTable;
 
             /// The clock of the Region.
@@ -453,10 +453,15 @@ macro_rules! identity_tables {
                 id (account: AccountId) = |row| row.account,
                 in memberships: OrdMap<AccountId, Arc<MembershipRecord>>;
 
-            /// A service control policy.
+            /// A service control policy of an account.
             96 ControlPolicy(Arc<ControlPolicyRecord>), version |_| 15,
                 id (account: AccountId, name: EntityName) = |row| (row.account, row.name.clone()),
                 in control_policies: OrdMap<(AccountId, EntityName), Arc<ControlPolicyRecord>>;
+
+            /// A service control policy of an organization or an organizational unit.
+            142 UnitPolicy(Arc<UnitPolicyRecord>), version |_| 16,
+                id (unit: Unit, name: EntityName) = |row| (row.unit.clone(), row.name.clone()),
+                in unit_policies: OrdMap<(Unit, EntityName), Arc<UnitPolicyRecord>>;
         }
     };
 }

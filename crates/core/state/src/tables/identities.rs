@@ -139,7 +139,7 @@ impl IdentityTable {
         self.changes
     }
 
-    /// Returns whether users, groups, roles and policies are certainly the same in `other`, because
+    /// Returns whether the same policies certainly apply to each principal in `other`, because
     /// both tables share their memory. Does not read the rows.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
@@ -149,6 +149,8 @@ impl IdentityTable {
             && self.tables.policies.ptr_eq(&other.tables.policies)
             && self.tables.versions.ptr_eq(&other.tables.versions)
             && self.tables.control_policies.ptr_eq(&other.tables.control_policies)
+            && self.tables.unit_policies.ptr_eq(&other.tables.unit_policies)
+            && self.tables.memberships.ptr_eq(&other.tables.memberships)
     }
 
     /// A user.
@@ -497,7 +499,8 @@ impl IdentityTable {
         let entities = tables.users.len() + tables.groups.len() + tables.roles.len();
         let others =
             tables.profiles.len() + tables.account_aliases.len() + tables.oidc_providers.len();
-        let of_accounts = tables.memberships.len() + tables.control_policies.len();
+        let of_accounts =
+            tables.memberships.len() + tables.control_policies.len() + tables.unit_policies.len();
         (entities + tables.policies.len() + tables.access_keys.len() + others + of_accounts) as u64
     }
 

@@ -155,6 +155,7 @@ impl Revocations<'_> {
             | IdentityRow::AccountAlias(_)
             | IdentityRow::Membership(_)
             | IdentityRow::ControlPolicy(_)
+            | IdentityRow::UnitPolicy(_)
             | IdentityRow::OidcProvider(_) => false,
         };
         (!is_revoked).then_some(row)

@@ -1,10 +1,10 @@
 //! Set-aside rows, and the identities as they would be with those rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use meridian_model::{AccountId, Partition};
+use meridian_model::{AccountId, Partition, PolicyTarget};
 
 use crate::records::messages::Message;
 use crate::records::ownership::Rank;
@@ -25,7 +25,8 @@ type Overlays = BTreeMap<Origin, OnceLock<IdentityTable>>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SetAsideTable {
     rows: OrdMap<SetAsideId, Arc<SetAsideRow>>,
-    by_account: OrdMap<AccountId, OrdMap<Origin, OrdSet<SetAsideId>>>,
+    /// By the account that they restrict; `None` for all.
+    by_account: OrdMap<Option<AccountId>, OrdMap<Origin, OrdSet<SetAsideId>>>,
     by_row: OrdSet<(IdentityRowId, SetAsideId)>,
     bytes: usize,
     /// Built when a request or an edit needs them.
@@ -42,7 +43,7 @@ impl Table for SetAsideTable {
 
     fn put(&mut self, id: SetAsideId, row: Self::Row) {
         self.delete(&id);
-        let origins = self.by_account.entry(row.listing.account).or_default();
+        let origins = self.by_account.entry(row.listing.restricted()).or_default();
         origins.entry(row.listing.origin.clone()).or_default().insert(id);
         self.by_row.insert((row.listing.row.clone(), id));
         self.bytes += encoded_len(&row);
@@ -52,14 +53,14 @@ impl Table for SetAsideTable {
     fn delete(&mut self, id: &SetAsideId) {
         let Some(former) = self.rows.remove(id) else { return };
         let listing = &former.listing;
-        let origins = self.by_account.entry(listing.account).or_default();
+        let origins = self.by_account.entry(listing.restricted()).or_default();
         let ids = origins.entry(listing.origin.clone()).or_default();
         ids.remove(id);
         if ids.is_empty() {
             origins.remove(&listing.origin);
         }
         if origins.is_empty() {
-            self.by_account.remove(&listing.account);
+            self.by_account.remove(&listing.restricted());
         }
         self.by_row.remove(&(listing.row.clone(), *id));
         self.bytes -= encoded_len(&former);
@@ -75,14 +76,15 @@ pub(crate) fn encoded_len(row: &SetAsideRow) -> usize {
 }
 
 /// Returns whether two rows are the same, or mean something only together: a policy and its
-/// versions, or the control policies of one account.
+/// versions, or the control policies of one target.
 fn act_together(one: &IdentityRowId, other: &IdentityRowId) -> bool {
-    use IdentityRowId::{ControlPolicy, Policy, PolicyVersion};
+    use IdentityRowId::{ControlPolicy, Policy, PolicyVersion, UnitPolicy};
     match (one, other) {
         (Policy(one) | PolicyVersion(one, _), Policy(other) | PolicyVersion(other, _)) => {
             one == other
         }
         (ControlPolicy(one, _), ControlPolicy(other, _)) => one == other,
+        (UnitPolicy(one, _), UnitPolicy(other, _)) => one == other,
         (_, _) => one == other,
     }
 }
@@ -104,6 +106,10 @@ pub(crate) fn name_of(row: &IdentityRow, partition: Partition) -> Option<String>
         IdentityRow::ControlPolicy(row) => {
             format!("service control policy {} of account {}", row.name, row.account)
         }
+        IdentityRow::UnitPolicy(row) => {
+            let target = PolicyTarget::Unit(row.unit.clone());
+            format!("service control policy {} of {}", row.name, target.described())
+        }
         IdentityRow::Regions(_) | IdentityRow::PolicyVersion(_) | IdentityRow::SessionKey(_) => {
             return None;
         }
@@ -115,9 +121,11 @@ impl SetAsideTable {
         self.bytes
     }
 
-    /// Returns the discarded histories that have rows of this account.
-    pub(crate) fn origins(&self, account: AccountId) -> impl Iterator<Item = &Origin> {
-        self.by_account.get(&account).into_iter().flat_map(OrdMap::keys)
+    /// Returns the discarded histories that restrict this account, or with `None` every account.
+    pub(crate) fn origins(&self, account: Option<AccountId>) -> impl Iterator<Item = &Origin> {
+        let own = self.by_account.get(&account).into_iter().flat_map(OrdMap::keys);
+        let shared = self.by_account.get(&None).into_iter().flat_map(OrdMap::keys);
+        own.chain(shared).collect::<BTreeSet<_>>().into_iter()
     }
 
     /// Returns the versions of one row in one discarded history.
@@ -204,8 +212,8 @@ impl RegionState {
         self.tables.set_aside.rows.values()
     }
 
-    /// Returns the accounts that have such rows.
-    pub fn accounts_with_set_aside_rows(&self) -> impl Iterator<Item = AccountId> {
+    /// Returns the accounts that such rows restrict. `None` stands for all accounts.
+    pub fn accounts_with_set_aside_rows(&self) -> impl Iterator<Item = Option<AccountId>> {
         self.tables.set_aside.by_account.keys().copied()
     }
 
@@ -213,7 +221,11 @@ impl RegionState {
     /// affects the account. Each of them has to allow a request too. Usually there are none.
     #[must_use]
     pub fn with_set_aside_rows(&self, account: AccountId) -> Vec<Self> {
-        self.tables.set_aside.origins(account).map(|origin| self.with_rows_of(origin)).collect()
+        let table = &self.tables.set_aside;
+        if table.rows.is_empty() {
+            return Vec::new(); // every request asks
+        }
+        table.origins(Some(account)).map(|origin| self.with_rows_of(origin)).collect()
     }
 
     /// Returns this state with the set-aside rows of one discarded history laid over it.

@@ -10,10 +10,10 @@ use imbl::{OrdMap, OrdSet};
 use meridian_crypto::{DomainKeyId, SessionKeyId, WrappedDomainKey};
 use meridian_model::{
     AccessKeyId, AccountId, AliasName, EntityName, GrantId, KeyId, KeyMaterialId, KeyStoreId,
-    Partition, Region, Timestamp, UniqueId,
+    Partition, Region, Timestamp, UniqueId, Unit,
 };
 
-use crate::records::accounts::{ControlPolicyRecord, MembershipRecord};
+use crate::records::accounts::{ControlPolicyRecord, MembershipRecord, UnitPolicyRecord};
 use crate::records::credential_usage::{Credential, CredentialUse, UseTracking};
 use crate::records::grants::GrantRecord;
 use crate::records::groups::{

@@ -115,6 +115,7 @@ impl RegionState {
             | IdentityRow::AccountAlias(_)
             | IdentityRow::Membership(_)
             | IdentityRow::ControlPolicy(_)
+            | IdentityRow::UnitPolicy(_)
             | IdentityRow::Regions(_)
             | IdentityRow::SessionKey(_) => None,
         }

@@ -1,5 +1,6 @@
 //! All policy documents of a Region, with their resources.
 
+use meridian_model::PolicyTarget;
 use meridian_policy::{PolicyKind, StoredPolicy};
 
 use crate::records::identities::Policies;
@@ -67,6 +68,12 @@ impl RegionState {
             }
             IdentityRow::ControlPolicy(policy) => vec![PolicyDocument {
                 resource: format!("account {}", policy.account),
+                name: Some(policy.name.to_string()),
+                kind: PolicyKind::Identity,
+                document: policy.document.clone(),
+            }],
+            IdentityRow::UnitPolicy(policy) => vec![PolicyDocument {
+                resource: PolicyTarget::Unit(policy.unit.clone()).described(),
                 name: Some(policy.name.to_string()),
                 kind: PolicyKind::Identity,
                 document: policy.document.clone(),

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use meridian_model::{OrganizationPath, Partition, Timestamp};
-use meridian_state::records::accounts::{AccountChange, ControlPolicyRecord, MembershipRecord};
+use meridian_state::records::accounts::{
+    AccountChange, ControlPolicyRecord, MembershipRecord, UnitPolicyRecord,
+};
 use meridian_state::records::monitoring::{Body, Definition, Edit, LogGroup, MetricFilter};
 use meridian_state::records::rows::{IdentityRow, Row};
 use meridian_state::{Command, IdentityChange, Op, RegionState};
@@ -36,6 +38,25 @@ fn organizations_and_control_policies_are_read_and_written() {
         op: Op::Identity(Box::new(IdentityChange::Account(change))),
     });
     assert_commands(&commands, include_str!("../golden/account-commands-v15.hex"));
+}
+
+#[test]
+fn the_policies_of_units_are_read_and_written() {
+    let unit = "o-a1b2c3d4e5/ou-root-11111111".parse().unwrap();
+    let policy = UnitPolicyRecord { unit, name: "p".parse().unwrap(), document: "{}".into() };
+    let row = Row::Identity(IdentityRow::UnitPolicy(Arc::new(policy.clone())));
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows("us-east-1".parse().unwrap(), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/unit-policy-rows-v16.hex"));
+    let changes = [
+        AccountChange::DetachUnitPolicy(policy.unit.clone(), policy.name.clone()),
+        AccountChange::AttachUnitPolicy(policy),
+    ];
+    let commands = changes.map(|change| Command {
+        at: NOW,
+        op: Op::Identity(Box::new(IdentityChange::Account(change))),
+    });
+    assert_commands(&commands, include_str!("../golden/unit-policy-commands-v16.hex"));
 }
 
 #[test]

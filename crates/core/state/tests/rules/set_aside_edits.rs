@@ -1,7 +1,7 @@
 //! Ordinary edits of identities that have a set-aside version.
 
-use meridian_model::EntityKind;
-use meridian_state::records::accounts::{AccountChange, ControlPolicyRecord};
+use meridian_model::{EntityKind, PolicyTarget, Unit};
+use meridian_state::records::accounts::{AccountChange, ControlPolicyRecord, UnitPolicyRecord};
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{IdentityChange, Membership, OidcProviderUpdate};
 use meridian_state::records::rows::IdentityRowId;
@@ -110,13 +110,58 @@ fn detach_control(policy: &str) -> IdentityChange {
 #[test]
 fn another_control_policy_neither_lifts_an_allow_list_nor_locks_the_account() {
     let names = |state: &RegionState| {
-        let policies = state.identities().control_policies(account());
-        policies.into_iter().map(|policy| policy.name.clone()).collect::<Vec<_>>()
+        let policies = state.identities().control_policies(&PolicyTarget::Account(account()));
+        policies.into_iter().map(|(name, _)| name.clone()).collect::<Vec<_>>()
     };
     let allow_list = vec![attach_control("only-sns"), detach_control("FullAWSAccess")];
     for discarded in [allow_list, vec![attach_control("no-encrypt")]] {
         let edits = vec![attach_control("no-sign"), detach_control("no-sign")];
         assert_like_one_history(discarded, edits, names);
+    }
+}
+
+fn unit() -> Unit {
+    "o-a1b2c3d4e5/ou-root-11111111".parse().unwrap()
+}
+
+fn attach_to_unit(policy: &str) -> IdentityChange {
+    let record = UnitPolicyRecord { unit: unit(), name: name(policy), document: "{}".into() };
+    IdentityChange::Account(AccountChange::AttachUnitPolicy(record))
+}
+
+fn detach_from_unit(policy: &str) -> IdentityChange {
+    IdentityChange::Account(AccountChange::DetachUnitPolicy(unit(), name(policy)))
+}
+
+fn policies_of_unit(state: &RegionState) -> Vec<String> {
+    let policies = state.identities().control_policies(&PolicyTarget::Unit(unit()));
+    policies.into_iter().map(|(name, _)| name.to_string()).collect()
+}
+
+#[test]
+fn the_policies_of_a_unit_are_edited_like_those_of_an_account() {
+    let allow_list = vec![attach_to_unit("only-sns"), detach_from_unit("FullAWSAccess")];
+    for discarded in [allow_list, vec![attach_to_unit("no-encrypt")]] {
+        let edits = vec![attach_to_unit("no-sign"), detach_from_unit("no-sign")];
+        assert_like_one_history(discarded, edits, policies_of_unit);
+    }
+}
+
+#[test]
+fn a_discarded_policy_of_a_unit_restricts_any_account_until_it_is_put_back() {
+    let mut world = discarding(vec![attach_to_unit("no-encrypt")]);
+    let expected = ["FullAWSAccess", "no-encrypt"];
+    for at in ALL {
+        assert!(policies_of_unit(world.state(at)).is_empty());
+        let overlays = world.state(at).with_set_aside_rows(other_account());
+        assert_eq!(overlays.iter().map(policies_of_unit).collect::<Vec<_>>(), [expected]);
+    }
+    let listed = ids(world.state(EU));
+    world.at(EU).done(put_back(&listed));
+    world.settle();
+    for at in ALL {
+        assert_eq!(policies_of_unit(world.state(at)), expected);
+        assert_eq!(world.state(at).set_aside().len(), 0);
     }
 }
 

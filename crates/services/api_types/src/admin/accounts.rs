@@ -1,6 +1,6 @@
 //! Requests about accounts, their organizations and their service control policies.
 
-use meridian_model::{AccessKeyId, AccountId, EntityName, OrganizationPath};
+use meridian_model::{AccessKeyId, AccountId, EntityName, OrganizationPath, Unit};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{AdminCall, Administration, Passphrase, Request};
@@ -92,6 +92,61 @@ impl AdminCall for ManageAccounts {
     }
 }
 
+/// Lists or changes the service control policies of organizations and their units.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum ManageUnits {
+    /// Returns a unit, or an organization with all its units.
+    List(Unit),
+    /// Attaches a service control policy, or replaces the one with the same name.
+    AttachPolicy {
+        /// The organization or unit.
+        unit: Unit,
+        /// The policy's name.
+        policy_name: EntityName,
+        /// The policy.
+        policy_document: String,
+    },
+    /// Detaches a service control policy.
+    DetachPolicy {
+        /// The organization or unit.
+        unit: Unit,
+        /// The policy's name.
+        policy_name: EntityName,
+    },
+}
+
+impl ManageUnits {
+    /// The event name in the audit trail.
+    pub(super) const fn event_name(&self) -> &'static str {
+        match self {
+            Self::List(_) => "ListOrganizationalUnits",
+            Self::AttachPolicy { .. } => "AttachServiceControlPolicy",
+            Self::DetachPolicy { .. } => "DetachServiceControlPolicy",
+        }
+    }
+}
+
+impl AdminCall for ManageUnits {
+    type Response = Vec<UnitStatus>;
+
+    fn into_request(self) -> Request {
+        Request::Region(Administration::Units(self))
+    }
+}
+
+/// An organization, or one of its units.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UnitStatus {
+    /// Its name.
+    pub unit: Unit,
+    /// The number of accounts in and below it.
+    pub accounts: usize,
+    /// The service control policies that are attached to it.
+    pub policies: Vec<ControlPolicy>,
+}
+
 /// An account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -107,8 +162,11 @@ pub struct AccountStatus {
     /// The number of other accounts in that organization. A list of all accounts leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_members: Option<usize>,
-    /// Its service control policies.
+    /// The service control policies that are attached to it.
     pub policies: Vec<ControlPolicy>,
+    /// The levels above it that have policies of their own, beginning with its organization.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inherited: Vec<UnitStatus>,
 }
 
 /// A service control policy.

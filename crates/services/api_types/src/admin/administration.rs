@@ -11,7 +11,7 @@ use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::admin::accounts::{CreateAccount, ManageAccounts};
+use crate::admin::accounts::{CreateAccount, ManageAccounts, ManageUnits};
 use crate::admin::failover::{PromotedKeys, SignedRoles};
 use crate::admin::monitoring::{AskWitnesses, ManageQuotas, SearchAudit};
 use crate::admin::passphrase::Passphrase;
@@ -201,6 +201,8 @@ pub enum Administration {
     CreateAccount(CreateAccount),
     /// Lists or changes accounts.
     Accounts(ManageAccounts),
+    /// Lists or changes the policies of organizations and their units.
+    Units(ManageUnits),
     /// Lists the identity changes that are set aside, or decides about them.
     SetAside(ManageSetAside),
     /// Passes a request on to another Region. That one executes only the steps of an admission or
@@ -225,6 +227,7 @@ impl Administration {
             | Self::SearchAudit(_)
             | Self::AskWitnesses(_)
             | Self::Accounts(ManageAccounts::List(_))
+            | Self::Units(ManageUnits::List(_))
             | Self::SetAside(ManageSetAside::List)
             | Self::Quotas(ManageQuotas::List(_)) => true,
             Self::Promote { dry_run, .. } | Self::FailBack { dry_run, .. } => *dry_run,
@@ -276,6 +279,7 @@ impl Administration {
             Self::Quotas(ManageQuotas::Decide { .. }) => "DecideQuotaRequest",
             Self::CreateAccount(_) => "CreateAccount",
             Self::Accounts(request) => request.event_name(),
+            Self::Units(request) => request.event_name(),
             Self::SetAside(ManageSetAside::List) => "ListSetAsideChanges",
             Self::SetAside(ManageSetAside::Decide { .. }) => "DecideSetAsideChanges",
             Self::Relay { .. } => "RelayRequest",
@@ -297,6 +301,7 @@ impl Administration {
                 json!({"admitRegion": {"restored": restored, "ticket": ticket, "automatic": true}}),
             ),
             Self::Accounts(request) => serde_json::to_value(request).ok(),
+            Self::Units(request) => serde_json::to_value(request).ok(),
             other => serde_json::to_value(other).ok(),
         }
     }

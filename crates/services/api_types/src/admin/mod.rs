@@ -28,7 +28,10 @@ mod response;
 mod set_aside;
 mod status;
 
-pub use accounts::{AccountStatus, ControlPolicy, CreateAccount, ManageAccounts, NewAccount};
+pub use accounts::{
+    AccountStatus, ControlPolicy, CreateAccount, ManageAccounts, ManageUnits, NewAccount,
+    UnitStatus,
+};
 pub use administration::{Administration, Operator};
 pub use backups::{BackupDestination, ContinuousBackup};
 pub use calls::AdminCall;

@@ -6,7 +6,7 @@ use meridian_model::{Region, ServiceError};
 use meridian_state::operator::key_records::KeyEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::accounts::{AccountStatus, NewAccount};
+use crate::admin::accounts::{AccountStatus, NewAccount, UnitStatus};
 use crate::admin::failover::{IdentityHome, PromotedPage, Removal};
 use crate::admin::monitoring::{AuditPage, Quotas, Testimony};
 use crate::admin::node_status::NodeStatus;
@@ -62,6 +62,8 @@ pub enum Response {
     NewAccount(NewAccount),
     /// Accounts.
     Accounts(Vec<AccountStatus>),
+    /// Organizations and their units.
+    Units(Vec<UnitStatus>),
     /// The identity changes that are set aside.
     SetAside(SetAsideChanges),
     /// The JSON that the leader returned for a forwarded request. It is passed on unchanged,
@@ -98,6 +100,7 @@ impl Response {
             Self::Quotas(quotas) => serde_json::to_vec(&quotas),
             Self::NewAccount(account) => serde_json::to_vec(&account),
             Self::Accounts(accounts) => serde_json::to_vec(&accounts),
+            Self::Units(units) => serde_json::to_vec(&units),
             Self::SetAside(changes) => serde_json::to_vec(&changes),
             Self::Forwarded(json) => Ok(json),
         }

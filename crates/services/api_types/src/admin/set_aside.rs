@@ -49,8 +49,8 @@ pub type Properties = BTreeMap<String, String>;
 pub struct SetAsideChange {
     /// The ID of the change.
     pub id: String,
-    /// The account whose requests it restricts.
-    pub account: AccountId,
+    /// The account whose requests it restricts; `None` for the policy of an organization or unit.
+    pub account: Option<AccountId>,
     /// The identity's ARN or name.
     pub identity: String,
     /// The Region that was the identity home, according to the Region that listed the change.

@@ -1,13 +1,20 @@
 //! Operator requests about accounts, their organizations and their service control policies.
 
+use std::collections::BTreeMap;
+
 use meridian_api_types::admin::{
-    AccountStatus, ControlPolicy, ManageAccounts, NewAccount, Passphrase, Response,
+    AccountStatus, ControlPolicy, ManageAccounts, ManageUnits, NewAccount, Passphrase, Response,
+    UnitStatus,
 };
 use meridian_crypto::identity_secret::{generate_id, generate_secret_access_key};
 use meridian_model::entities::id_prefix;
-use meridian_model::{AccessKeyId, AccountId, EntityKind, ErrorCode, ServiceError};
+use meridian_model::{
+    AccessKeyId, AccountId, EntityKind, ErrorCode, PolicyTarget, ServiceError, Unit,
+};
+use meridian_replication::Replicator;
 use meridian_state::records::accounts::{
     AccountChange, ControlPolicyRecord, FULL_ACCESS, FULL_ACCESS_DOCUMENT, MembershipRecord,
+    UNIT_POLICY_FORMAT, UnitPolicyRecord,
 };
 use meridian_state::tables::identities::IdentityTable;
 use meridian_state::{IdentityChange, Op};
@@ -84,6 +91,60 @@ impl Admin {
         Ok(self.list_accounts(Some(account)))
     }
 
+    pub(super) async fn manage_units(&self, request: &ManageUnits) -> Result<Response, Rejected> {
+        let (unit, change) = match request.clone() {
+            ManageUnits::List(unit) => {
+                self.require_unit(&unit)?;
+                return Ok(self.list_units(|other| unit.includes(other)));
+            }
+            ManageUnits::AttachPolicy { unit, policy_name: name, policy_document } => {
+                self.require_identity_home()?;
+                self.require_unit(&unit)?;
+                self.require_upgraded_regions()?;
+                check_control_policy(self.node.state().identities(), &policy_document)?;
+                let document = policy_document.into();
+                let policy = UnitPolicyRecord { unit: unit.clone(), name, document };
+                (unit, AccountChange::AttachUnitPolicy(policy))
+            }
+            ManageUnits::DetachPolicy { unit, policy_name } => {
+                (unit.clone(), AccountChange::DetachUnitPolicy(unit, policy_name))
+            }
+        };
+        self.change_account(change).await?;
+        Ok(self.list_units(|other| *other == unit))
+    }
+
+    /// A policy for a mistyped ID would leave the accounts that were meant without that limit.
+    fn require_unit(&self, unit: &Unit) -> Result<(), ServiceError> {
+        if self.node.state().identities().units().contains_key(unit) {
+            return Ok(());
+        }
+        let message = format!(
+            "No account is in the {}. Check the ID, or add an account with `meridian account \
+             join-organization` first.",
+            PolicyTarget::Unit(unit.clone()).described()
+        );
+        Err(ServiceError::new(ErrorCode::NotFound, message))
+    }
+
+    /// An older Region can't enforce the policy, so its link would stop until it is upgraded.
+    fn require_upgraded_regions(&self) -> Result<(), ServiceError> {
+        let state = self.node.state();
+        let links = self.node.replicator().map(Replicator::status).unwrap_or_default();
+        let older = links.iter().find(|link| {
+            let format = link.outgoing.peer_message_format;
+            format.is_some_and(|format| format < UNIT_POLICY_FORMAT.into())
+        });
+        let region = match older {
+            Some(link) => &link.peer,
+            None if state.format() < UNIT_POLICY_FORMAT => state.region(),
+            None => return Ok(()),
+        };
+        Err(invalid(format!(
+            "Upgrade all nodes of {region} before you attach a policy to an organization or unit."
+        )))
+    }
+
     /// A setting for a mistyped ID would leave the account that was meant as it is.
     pub(super) fn require_account(&self, account: AccountId) -> Result<(), ServiceError> {
         let state = self.node.state();
@@ -125,8 +186,15 @@ impl Admin {
         let state = self.node.state();
         let identities = state.identities();
         let accounts = only.map_or_else(|| identities.accounts(), |account| [account].into());
-        let describe = |account| describe(identities, account, only.is_some());
-        Response::Accounts(accounts.into_iter().map(describe).collect())
+        let listing = Listing::new(identities, only.is_some());
+        Response::Accounts(accounts.into_iter().map(|account| listing.account(account)).collect())
+    }
+
+    fn list_units(&self, is_wanted: impl Fn(&Unit) -> bool) -> Response {
+        let state = self.node.state();
+        let listing = Listing::new(state.identities(), true);
+        let wanted = listing.units.keys().filter(|unit| is_wanted(unit));
+        Response::Units(wanted.map(|unit| listing.unit(unit)).collect())
     }
 }
 
@@ -139,27 +207,65 @@ fn new_access_key() -> Result<(AccessKeyId, Passphrase), ServiceError> {
     Ok((id.parse().expect("generated IDs are valid"), secret))
 }
 
-fn describe(identities: &IdentityTable, account: AccountId, is_detailed: bool) -> AccountStatus {
-    let policy = |name: &str, document: &str| ControlPolicy {
-        name: name.to_owned(),
-        document: is_detailed.then(|| document.to_owned()),
-        warnings: if is_detailed { warnings(identities, document) } else { Vec::new() },
-    };
-    let attached = identities.control_policies(account);
-    let policies = if attached.is_empty() {
-        vec![policy(FULL_ACCESS, FULL_ACCESS_DOCUMENT)]
-    } else {
-        attached.iter().map(|it| policy(it.name.as_str(), it.document.text())).collect()
-    };
-    let path = identities.organization_of(account);
-    AccountStatus {
-        account_id: account,
-        alias: identities.account_alias(account).map(|row| row.alias.clone()),
-        principals: identities.principal_count(account),
-        organization_path: path.cloned(),
-        other_members: path
-            .filter(|_| is_detailed)
-            .map(|path| identities.fellow_members(account, path).count()),
-        policies,
+/// Describes accounts and units.
+struct Listing<'a> {
+    identities: &'a IdentityTable,
+    units: BTreeMap<Unit, usize>,
+    /// True if policies come with their documents.
+    is_detailed: bool,
+}
+
+impl<'a> Listing<'a> {
+    fn new(identities: &'a IdentityTable, is_detailed: bool) -> Self {
+        Self { identities, units: identities.units(), is_detailed }
+    }
+
+    fn account(&self, account: AccountId) -> AccountStatus {
+        let identities = self.identities;
+        let path = identities.organization_of(account);
+        let levels = identities.control_levels(account).into_iter();
+        let inherited = levels.filter_map(|(target, _)| match target {
+            PolicyTarget::Unit(unit) => Some(self.unit(&unit)),
+            PolicyTarget::Account(_) => None,
+        });
+        AccountStatus {
+            account_id: account,
+            alias: identities.account_alias(account).map(|row| row.alias.clone()),
+            principals: identities.principal_count(account),
+            organization_path: path.cloned(),
+            other_members: path
+                .filter(|_| self.is_detailed)
+                .map(|path| identities.fellow_members(account, path).count()),
+            policies: self.policies(&PolicyTarget::Account(account)),
+            inherited: inherited.collect(),
+        }
+    }
+
+    fn unit(&self, unit: &Unit) -> UnitStatus {
+        UnitStatus {
+            unit: unit.clone(),
+            accounts: self.units.get(unit).copied().unwrap_or_default(),
+            policies: self.policies(&PolicyTarget::Unit(unit.clone())),
+        }
+    }
+
+    fn policies(&self, target: &PolicyTarget) -> Vec<ControlPolicy> {
+        let attached = self.identities.control_policies(target);
+        if attached.is_empty() {
+            return vec![self.policy(FULL_ACCESS, FULL_ACCESS_DOCUMENT)];
+        }
+        attached
+            .iter()
+            .map(|(name, document)| self.policy(name.as_str(), document.text()))
+            .collect()
+    }
+
+    fn policy(&self, name: &str, document: &str) -> ControlPolicy {
+        let document = self.is_detailed.then_some(document);
+        ControlPolicy {
+            name: name.to_owned(),
+            document: document.map(str::to_owned),
+            warnings: document.map(|text| warnings(self.identities, text)).unwrap_or_default(),
+        }
     }
 }

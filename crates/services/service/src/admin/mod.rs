@@ -328,6 +328,7 @@ impl Admin {
             Administration::Quotas(request) => self.manage_quotas(request).await,
             Administration::CreateAccount(request) => self.create_account(request.account_id).await,
             Administration::Accounts(request) => self.manage_accounts(request).await,
+            Administration::Units(request) => self.manage_units(request).await,
             Administration::SetAside(request) => self.manage_set_aside(request).await,
             Administration::Status { .. }
             | Administration::SearchAudit(_)

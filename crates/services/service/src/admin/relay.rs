@@ -142,6 +142,7 @@ impl Admin {
             | Administration::Quotas(_)
             | Administration::CreateAccount(_)
             | Administration::Accounts(_)
+            | Administration::Units(_)
             | Administration::SetAside(_)
             | Administration::CheckPolicies
             | Administration::RemoveRegion { .. }

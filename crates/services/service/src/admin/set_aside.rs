@@ -49,7 +49,7 @@ fn ids(texts: &[String]) -> Result<BTreeSet<SetAsideId>, ServiceError> {
 fn list(state: &RegionState) -> SetAsideChanges {
     let mut rows: Vec<&SetAsideRow> = state.set_aside().map(AsRef::as_ref).collect();
     rows.sort_by_key(|row| {
-        (row.listing.account, row.version.is_none(), stage(&row.listing.row), &row.listing.row)
+        (row.listing.restricted(), row.version.is_none(), stage(&row.listing.row), &row.listing.row)
     });
     let mut changes = Vec::new();
     let mut bytes = 0;
@@ -81,7 +81,7 @@ fn describe(state: &RegionState, row: &SetAsideRow) -> SetAsideChange {
     let may_undo = state.identities().is_home(state.region()) && state.may_undo_an_edit(row);
     SetAsideChange {
         id: row.id.to_string(),
-        account: row.listing.account,
+        account: row.listing.restricted(),
         identity: one_line(&state.name_of_set_aside(row)),
         made_in: row.listing.origin.home.clone(),
         at_ms: row.listing.at.as_millis(),
@@ -153,6 +153,7 @@ fn properties(state: &RegionState, row: &IdentityRow) -> Properties {
         }
         IdentityRow::Membership(member) => sheet.add("organization", &member.path),
         IdentityRow::ControlPolicy(policy) => sheet.add("document", policy.document.text()),
+        IdentityRow::UnitPolicy(policy) => sheet.add("document", policy.document.text()),
         IdentityRow::Regions(_) | IdentityRow::SessionKey(_) => {} // never set aside
     }
     sheet.0

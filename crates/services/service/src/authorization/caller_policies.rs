@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use meridian_identity::{CallContext, Caller, CallerKind, Session, VpcEndpoint};
-use meridian_model::{EntityKind, KeyArn};
+use meridian_model::{EntityKind, EntityName, KeyArn, PolicyTarget};
 use meridian_policy::{
     Action, Layer, Policy, PolicyKind, PolicySet, Principal, PrincipalKind, Steps, StoredPolicy,
     managed,
@@ -20,8 +20,8 @@ pub(crate) struct CallerPolicies {
     pub(crate) identity: Vec<Arc<Policy>>,
     pub(crate) boundary: Option<Arc<Policy>>,
     pub(crate) session: Vec<Arc<Policy>>,
-    /// The service control policies of the caller's account.
-    pub(crate) control: Vec<Arc<Policy>>,
+    /// The service control policies of each level, from the organization down to the account.
+    pub(crate) control: Vec<Vec<Arc<Policy>>>,
     entity: Entity,
 }
 
@@ -56,12 +56,14 @@ impl CallerPolicies {
             ),
         };
         let session = caller.session.as_ref().map(|session| session_policies(identities, session));
-        let control = if own.is_under_control(caller) {
-            let attached = identities.control_policies(caller.account).into_iter();
-            attached.map(|it| Arc::clone(it.document.compiled(PolicyKind::Identity))).collect()
-        } else {
-            Vec::new()
-        };
+        let mut control = Vec::new();
+        if own.is_under_control(caller) {
+            for (_, level) in identities.control_levels(caller.account) {
+                let policies =
+                    level.iter().map(|(_, policy)| policy.compiled(PolicyKind::Identity));
+                control.push(policies.map(Arc::clone).collect());
+            }
+        }
         Self { session: session.unwrap_or_default(), control, ..own }
     }
 
@@ -194,7 +196,7 @@ pub(crate) fn principal(caller: &Caller) -> Principal<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct PolicyNames {
     pub(crate) identity: Vec<String>,
-    pub(crate) control: Vec<String>,
+    pub(crate) control: Vec<Vec<String>>,
 }
 
 impl PolicyNames {
@@ -208,9 +210,19 @@ impl PolicyNames {
             Entity::User(user) => names(&identities.policies_of_user(&user)),
             Entity::Role(role) => names(&identities.policies_of_role(&role)),
         };
-        let control = identities.control_policies(caller.account).into_iter();
-        let control = control.map(|policy| format!("{} {}", Layer::ServiceControl, policy.name));
+        let levels = identities.control_levels(caller.account).into_iter();
+        let control = levels.map(|(target, level)| {
+            level.iter().map(|(name, _)| control_label(&target, name)).collect()
+        });
         Self { identity, control: control.collect() }
+    }
+}
+
+fn control_label(target: &PolicyTarget, name: &EntityName) -> String {
+    let layer = Layer::ServiceControl;
+    match target {
+        PolicyTarget::Account(_) => format!("{layer} {name}"),
+        PolicyTarget::Unit(_) => format!("{layer} {name} of {}", target.described()),
     }
 }
 

@@ -83,6 +83,7 @@ impl Evaluation {
         decision: &SimulatedDecision,
         missing: BTreeSet<String>,
         policies: &CallerPolicies,
+        names: &PolicyNames,
     ) -> Self {
         let applying = |effect: &'static str| {
             decision.statements.iter().filter(move |it| it.applies && it.effect == effect)
@@ -100,12 +101,17 @@ impl Evaluation {
         let deciding = applying(effect)
             .filter(|it| !decision.allowed || !is_of(Layer::ServiceControl, &it.policy));
         let has_control = !policies.control.is_empty();
+        let is_allowed_at_each_level = names
+            .control
+            .iter()
+            .all(|level| applying("Allow").any(|statement| level.contains(&statement.policy)));
         Self {
             verdict,
             matched: deciding.map(|it| (it.policy.clone(), it.statement)).collect(),
             missing,
             is_within_boundary: policies.boundary.is_some().then(|| is_within(Layer::Boundary)),
-            is_within_control: has_control.then(|| is_within(Layer::ServiceControl)),
+            is_within_control: has_control
+                .then(|| is_allowed_at_each_level && is_within(Layer::ServiceControl)),
         }
     }
 
@@ -348,7 +354,7 @@ impl Reader<'_> {
             decision = real;
             missing.retain(|key| !is_property_of_key(key));
         }
-        let evaluation = Evaluation::of(&decision, missing, &deciding.policies);
+        let evaluation = Evaluation::of(&decision, missing, &deciding.policies, &deciding.names);
         self.budget.allocate(evaluation.response_bytes())?;
         Ok(evaluation)
     }

@@ -18,10 +18,9 @@ fn permitted() -> [(DecisionInput, &'static str); 5] {
 fn they_limit_every_kind_of_permission() {
     for (scene, caller) in permitted() {
         let with = |statements: &[&str]| {
-            let limited = statements.iter().fold(scene.clone(), |scene, text| scene.control(text));
-            answer(&limited.decide::<action::Encrypt>(caller))
+            answer(&scene.clone().control(statements).decide::<action::Encrypt>(caller))
         };
-        assert_eq!(with(&[]), "allowed", "{caller}");
+        assert_eq!(answer(&scene.decide::<action::Encrypt>(caller)), "allowed", "{caller}");
         assert_eq!(with(&["Allow kms:Decrypt *", "Allow kms:Encrypt *"]), "allowed", "{caller}");
         assert_eq!(with(&["Allow kms:Decrypt *"]), "no servicecontrol", "{caller}");
         assert_eq!(with(&["Allow * *", "Deny kms:Encrypt *"]), "deny servicecontrol", "{caller}");
@@ -30,6 +29,19 @@ fn they_limit_every_kind_of_permission() {
 
 #[test]
 fn they_grant_nothing() {
-    let scene = DecisionInput::delegating().control("Allow * *");
+    let scene = DecisionInput::delegating().control(&["Allow * *"]);
     assert_eq!(answer(&scene.decide::<action::Encrypt>("user/alice")), "no identity");
+}
+
+#[test]
+fn every_level_must_allow_and_any_level_can_deny() {
+    for (root, unit, expected) in [
+        ("Allow kms:* *", "Allow kms:Encrypt *", "allowed"),
+        ("Allow kms:* *", "Allow kms:Decrypt *", "no servicecontrol"),
+        ("Allow kms:Decrypt *", "Allow kms:* *", "no servicecontrol"),
+        ("Allow kms:Decrypt *", "Deny kms:Encrypt *", "deny servicecontrol"),
+    ] {
+        let scene = DecisionInput::delegating().control(&[root]).control(&[unit]);
+        assert_eq!(answer(&scene.decide::<action::Encrypt>("root")), expected, "{root}, {unit}");
+    }
 }

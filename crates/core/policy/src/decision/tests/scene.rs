@@ -26,7 +26,7 @@ pub(super) struct DecisionInput {
     boundary: Option<String>,
     session: Vec<String>,
     endpoint: Option<String>,
-    control: Vec<String>,
+    control: Vec<Vec<String>>,
     facts: Vec<(String, Vec<String>)>,
     pub(super) pairs: ContextPairs,
     pub(super) grants: Vec<GrantTerms>,
@@ -135,8 +135,9 @@ impl DecisionInput {
         self
     }
 
-    pub(super) fn control(mut self, statement: &str) -> Self {
-        self.control.push(identity_statement(statement));
+    /// Adds a level of service control policies, with one statement in each policy.
+    pub(super) fn control(mut self, statements: &[&str]) -> Self {
+        self.control.push(statements.iter().map(|text| identity_statement(text)).collect());
         self
     }
 
@@ -194,7 +195,7 @@ impl DecisionInput {
         });
         let identity = many(&self.identity);
         let session = many(&self.session);
-        let control = many(&self.control);
+        let control: Vec<_> = self.control.iter().map(|level| many(level)).collect();
         let boundary = one(&self.boundary, PolicyKind::Identity);
         let endpoint = one(&self.endpoint, PolicyKind::Endpoint);
         let policies = PolicySet {

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use meridian_model::{AccountId, EntityName, ErrorCode, ServiceError};
+use meridian_model::{AccountId, EntityName, ErrorCode, PolicyTarget, ServiceError};
+use meridian_policy::StoredPolicy;
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::accounts::{
-    AccountChange, ControlPolicyRecord, FULL_ACCESS, FULL_ACCESS_DOCUMENT, MembershipRecord,
+    AccountChange, FULL_ACCESS, FULL_ACCESS_DOCUMENT, MembershipRecord,
 };
 use crate::records::rows::{IdentityRow, IdentityRowId};
 use crate::rules::identities::{entities, home};
 use crate::tables::region_state::RegionState;
 
-/// The most service control policies of one account.
+/// The most service control policies of one account, unit or organization.
 const POLICIES_MAX: usize = 10;
 
 pub(super) fn apply(draft: &mut Draft<'_>, change: &AccountChange) -> Outcome {
@@ -24,8 +25,18 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &AccountChange) -> Outcome {
         }
         AccountChange::Join(membership) => join(draft, membership),
         AccountChange::Leave(account) => leave(draft, *account),
-        AccountChange::AttachPolicy(policy) => attach(draft, policy),
-        AccountChange::DetachPolicy(account, name) => detach(draft, *account, name),
+        AccountChange::AttachPolicy(policy) => {
+            attach(draft, &PolicyTarget::Account(policy.account), &policy.name, &policy.document)
+        }
+        AccountChange::DetachPolicy(account, name) => {
+            detach(draft, &PolicyTarget::Account(*account), name)
+        }
+        AccountChange::AttachUnitPolicy(policy) => {
+            attach(draft, &PolicyTarget::Unit(policy.unit.clone()), &policy.name, &policy.document)
+        }
+        AccountChange::DetachUnitPolicy(unit, name) => {
+            detach(draft, &PolicyTarget::Unit(unit.clone()), name)
+        }
     }
 }
 
@@ -81,54 +92,60 @@ fn leave(draft: &mut Draft<'_>, account: AccountId) -> Outcome {
     Ok(CommandResult::Nothing)
 }
 
-fn attach(draft: &mut Draft<'_>, new: &ControlPolicyRecord) -> Outcome {
-    let attached = draft.state.identities().control_policies(new.account);
-    let is_full_access = new.name.as_str() == FULL_ACCESS;
-    if is_full_access && new.document.text() != FULL_ACCESS_DOCUMENT {
+fn attach(
+    draft: &mut Draft<'_>,
+    target: &PolicyTarget,
+    name: &EntityName,
+    document: &StoredPolicy,
+) -> Outcome {
+    let attached = draft.state.identities().control_policies(target);
+    let is_full_access = name.as_str() == FULL_ACCESS;
+    if is_full_access && document.text() != FULL_ACCESS_DOCUMENT {
         let message = format!("{FULL_ACCESS} is built in. Give your policy another name.");
         return Err(ServiceError::validation(message));
     }
-    if attached.iter().filter(|other| other.name != new.name).count() >= POLICIES_MAX {
+    if attached.iter().filter(|(other, _)| *other != name).count() >= POLICIES_MAX {
+        let target = target.described();
         let message =
-            format!("An account can have at most {POLICIES_MAX} service control policies.");
+            format!("The {target} can have at most {POLICIES_MAX} service control policies.");
         return Err(ServiceError::new(ErrorCode::LimitExceeded, message));
     }
     if attached.is_empty() {
         if is_full_access {
             return Ok(CommandResult::Nothing);
         }
-        draft.put_identity(IdentityRow::ControlPolicy(Arc::new(full_access(new.account))))?;
+        // Without it, a first policy that only denies would leave nothing allowed.
+        let built_in = FULL_ACCESS.parse().expect("a valid name");
+        let row = IdentityRow::control_policy(target, built_in, FULL_ACCESS_DOCUMENT.into());
+        draft.put_identity(row)?;
     }
-    draft.put_identity(IdentityRow::ControlPolicy(Arc::new(new.clone())))
+    draft.put_identity(IdentityRow::control_policy(target, name.clone(), document.clone()))
 }
 
-fn full_access(account: AccountId) -> ControlPolicyRecord {
-    let name = FULL_ACCESS.parse().expect("a valid name");
-    ControlPolicyRecord { account, name, document: FULL_ACCESS_DOCUMENT.into() }
-}
-
-fn detach(draft: &mut Draft<'_>, account: AccountId, name: &EntityName) -> Outcome {
-    let attached = draft.state.identities().control_policies(account);
+fn detach(draft: &mut Draft<'_>, target: &PolicyTarget, name: &EntityName) -> Outcome {
+    let attached = draft.state.identities().control_policies(target);
     let (named, remaining): (Vec<_>, Vec<_>) =
-        attached.into_iter().map(|policy| &policy.name).partition(|other| *other == name);
+        attached.into_iter().map(|(other, _)| other).partition(|other| *other == name);
     let is_implied = remaining.is_empty() && name.as_str() == FULL_ACCESS;
     if named.is_empty() && !is_implied {
-        let message = format!("Account {account} has no service control policy {name}.");
+        let message = format!("The {} has no service control policy {name}.", target.described());
         return Err(ServiceError::new(ErrorCode::NotFound, message));
     }
     match remaining[..] {
+        // A target without rows sets no limit, so this would lift an allow list.
         [] => {
             let message = format!(
-                "{name} is the last service control policy of account {account}. Attach another \
-                 one first; {FULL_ACCESS} allows everything."
+                "{name} is the last service control policy of {}. Attach another one first; \
+                 {FULL_ACCESS} allows everything.",
+                target.described()
             );
             return Err(ServiceError::validation(message));
         }
         [last] if last.as_str() == FULL_ACCESS => {
-            draft.delete_identity(IdentityRowId::ControlPolicy(account, last.clone()));
+            draft.delete_identity(IdentityRowId::control_policy(target, last.clone()));
         }
         _ => {}
     }
-    draft.delete_identity(IdentityRowId::ControlPolicy(account, name.clone()));
+    draft.delete_identity(IdentityRowId::control_policy(target, name.clone()));
     Ok(CommandResult::Nothing)
 }

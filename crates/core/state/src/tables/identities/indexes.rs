@@ -51,6 +51,7 @@ impl IdentityTable {
             | IdentityRow::AccountAlias(_)
             | IdentityRow::Membership(_)
             | IdentityRow::ControlPolicy(_)
+            | IdentityRow::UnitPolicy(_)
             | IdentityRow::OidcProvider(_) => {}
         }
     }

@@ -10,7 +10,8 @@ const ACCOUNTS_NAMED: usize = 5;
 #[derive(Debug, Default)]
 pub(in crate::admin) struct SetAside {
     changes: usize,
-    accounts: Vec<AccountId>,
+    /// `None` stands for all accounts in organizations.
+    accounts: Vec<Option<AccountId>>,
 }
 
 impl SetAside {
@@ -26,8 +27,9 @@ impl SetAside {
             count => format!("{count} identity changes were"),
         };
         let named: Vec<String> =
-            self.accounts.iter().take(ACCOUNTS_NAMED).map(AccountId::to_string).collect();
+            self.accounts.iter().flatten().take(ACCOUNTS_NAMED).map(AccountId::to_string).collect();
         let accounts = match self.accounts.len() {
+            _ if self.accounts.contains(&None) => "the affected accounts".to_owned(),
             1 => format!("account {}", named[0]),
             ..=ACCOUNTS_NAMED => format!("accounts {}", named.join(", ")),
             count => format!("{count} accounts"),

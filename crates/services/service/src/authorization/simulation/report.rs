@@ -79,15 +79,15 @@ fn statement(report: &StatementReport, names: &PolicyNames) -> SimulatedStatemen
 }
 
 fn place(PolicyPlace { layer, index }: PolicyPlace, names: &PolicyNames) -> String {
-    let name_in = |names: &[String]| {
-        names.get(index).cloned().unwrap_or_else(|| format!("{layer} {}", index + 1))
+    let name = match layer {
+        Layer::Resource => return "key policy".to_owned(),
+        Layer::Identity => names.identity.get(index),
+        Layer::ServiceControl => names.control.iter().flatten().nth(index),
+        Layer::Trust | Layer::Boundary | Layer::Session | Layer::Endpoint => {
+            return layer.to_string();
+        }
     };
-    match layer {
-        Layer::Resource => "key policy".to_owned(),
-        Layer::Identity => name_in(&names.identity),
-        Layer::ServiceControl => name_in(&names.control),
-        Layer::Trust | Layer::Boundary | Layer::Session | Layer::Endpoint => layer.to_string(),
-    }
+    name.cloned().unwrap_or_else(|| format!("{layer} {}", index + 1))
 }
 
 fn match_reason(via: NamedBy) -> &'static str {

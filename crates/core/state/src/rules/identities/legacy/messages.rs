@@ -125,6 +125,7 @@ const fn transfer_order(row: &IdentityRow) -> u8 {
         | IdentityRow::AccountAlias(_)
         | IdentityRow::Membership(_)
         | IdentityRow::ControlPolicy(_)
+        | IdentityRow::UnitPolicy(_)
         | IdentityRow::OidcProvider(_) => 0,
         IdentityRow::PolicyVersion(_) => 1,
         IdentityRow::Policy(_) => 2,

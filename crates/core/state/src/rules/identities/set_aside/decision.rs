@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use meridian_model::{AccountId, EntityName, ErrorCode, PolicyArn, ServiceError, UniqueId};
+use meridian_model::{
+    AccountId, EntityName, ErrorCode, PolicyArn, PolicyTarget, ServiceError, UniqueId,
+};
 
 use super::edits::Edit;
 use super::note_decisions;
@@ -193,7 +195,12 @@ impl Check<'_> {
                 let reason = "the other accounts in this organization have another root";
                 require(fellows.all(|path| path.root() == member.path.root()), reason)
             }
-            IdentityRow::ControlPolicy(_) => self.keeps_full_access(),
+            IdentityRow::ControlPolicy(_) => {
+                self.keeps_full_access(&PolicyTarget::Account(self.account()))
+            }
+            IdentityRow::UnitPolicy(policy) => {
+                self.keeps_full_access(&PolicyTarget::Unit(policy.unit.clone()))
+            }
             IdentityRow::OidcProvider(_) | IdentityRow::Regions(_) | IdentityRow::SessionKey(_) => {
                 Ok(())
             }
@@ -225,6 +232,7 @@ impl Check<'_> {
             | IdentityRow::OidcProvider(_)
             | IdentityRow::Membership(_)
             | IdentityRow::ControlPolicy(_)
+            | IdentityRow::UnitPolicy(_)
             // The deletion of these is never set aside (see `can_be_set_aside`).
             | IdentityRow::User(_)
             | IdentityRow::Role(_)
@@ -240,8 +248,8 @@ impl Check<'_> {
     }
 
     fn has(&self, needed: &IdentityRowId) -> Result<(), String> {
-        let owner = self.after.row(needed).and_then(|row| self.after.account_of(&row));
-        if owner == Some(self.account()) {
+        let owner = self.after.row(needed).map(|row| self.after.account_of(&row));
+        if owner == Some(self.row.listing.restricted()) {
             return Ok(());
         }
         Err(match self.state.set_aside_table().versions_of(needed).first() {
@@ -281,12 +289,12 @@ impl Check<'_> {
         require(self.after.policy_versions(&policy).count() <= VERSIONS_PER_POLICY, reason)
     }
 
-    /// An account's first control policy comes with the one that allows everything. Without that,
-    /// a policy that only denies would lock the whole account.
-    fn keeps_full_access(&self) -> Result<(), String> {
+    /// A target's first control policy comes with the one that allows everything. Without that, a
+    /// policy that only denies would lock everyone out.
+    fn keeps_full_access(&self, target: &PolicyTarget) -> Result<(), String> {
         let name = FULL_ACCESS.parse().expect("a valid name");
-        let full_access = IdentityRowId::ControlPolicy(self.account(), name);
-        let is_first = self.state.identities().control_policies(self.account()).is_empty();
+        let full_access = IdentityRowId::control_policy(target, name);
+        let is_first = self.state.identities().control_policies(target).is_empty();
         let is_listed = !self.state.set_aside_table().versions_of(&full_access).is_empty();
         if is_first && is_listed { self.has(&full_access) } else { Ok(()) }
     }

@@ -41,15 +41,16 @@ impl Edit<'_> {
     /// Makes the edit in each discarded history of its account. Returns the versions that it ends.
     pub(super) fn repeat(&self, draft: &mut Draft<'_>) -> Vec<SetAsideId> {
         let state = draft.state;
-        let Some(account) =
-            self.versions(state).find_map(|row| state.identities().account_of(&row))
-        else {
+        let account = self.versions(state).find_map(|row| state.identities().account_of(&row));
+        let is_of_unit = self.written.keys().any(|id| matches!(id, IdentityRowId::UnitPolicy(..)));
+        if account.is_none() && !is_of_unit {
             return Vec::new();
-        };
+        }
+        let listed_account = account.unwrap_or_else(Listing::no_account);
         let mut ended = Vec::new();
         for origin in state.set_aside_table().origins(account) {
             let trial = self.try_in(draft, origin);
-            ended.extend(self.revise(draft, account, origin, &trial));
+            ended.extend(self.revise(draft, listed_account, origin, &trial));
         }
         ended
     }
@@ -145,13 +146,14 @@ fn row_after(before: &RegionState, written: &NewRows, id: &IdentityRowId) -> Opt
 }
 
 /// Returns whether other set-aside rows can change what an edit does to the access that this row
-/// gives. A policy can't be deleted while a set-aside user has it, and only an account's first
+/// gives. A policy can't be deleted while a set-aside user has it, and only a target's first
 /// control policy comes with the one that allows everything.
 const fn depends_on_other_rows(id: &IdentityRowId) -> bool {
     match id {
         IdentityRowId::Policy(_)
         | IdentityRowId::PolicyVersion(..)
-        | IdentityRowId::ControlPolicy(..) => true,
+        | IdentityRowId::ControlPolicy(..)
+        | IdentityRowId::UnitPolicy(..) => true,
         IdentityRowId::User(_)
         | IdentityRowId::Group(_)
         | IdentityRowId::Role(_)
@@ -180,6 +182,7 @@ fn has_namesake(identities: &IdentityTable, row: &IdentityRow) -> bool {
         | IdentityRow::OidcProvider(_)
         | IdentityRow::Membership(_)
         | IdentityRow::ControlPolicy(_)
+        | IdentityRow::UnitPolicy(_)
         | IdentityRow::Regions(_)
         | IdentityRow::SessionKey(_) => return false,
     };

@@ -61,6 +61,7 @@ fn origin_of_own_copy(state: &RegionState) -> Option<(Origin, u64)> {
 fn account_of(state: &RegionState, new_rows: &NewRows, id: &IdentityRowId) -> Option<AccountId> {
     let owner = match id {
         IdentityRowId::PolicyVersion(policy, _) => IdentityRowId::Policy(policy.clone()),
+        IdentityRowId::UnitPolicy(..) => return Some(Listing::no_account()),
         _ => id.clone(),
     };
     let row = state.identities().row(&owner).or_else(|| new_rows.get(&owner).cloned().flatten());

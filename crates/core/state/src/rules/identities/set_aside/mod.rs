@@ -119,7 +119,8 @@ const fn can_be_set_aside(id: &IdentityRowId, is_deletion: bool) -> bool {
         | IdentityRowId::AccountAlias(_)
         | IdentityRowId::OidcProvider(..)
         | IdentityRowId::Membership(_)
-        | IdentityRowId::ControlPolicy(..) => true,
+        | IdentityRowId::ControlPolicy(..)
+        | IdentityRowId::UnitPolicy(..) => true,
     }
 }
 
@@ -127,7 +128,7 @@ const fn can_be_set_aside(id: &IdentityRowId, is_deletion: bool) -> bool {
 /// made room.
 fn has_room(state: &RegionState, row: &SetAsideRow) -> bool {
     let table = state.set_aside_table();
-    let origins = table.origins(row.listing.account);
+    let origins = table.origins(row.listing.restricted());
     state.set_aside().len() < SET_ASIDE_ROWS
         && table.bytes() < SET_ASIDE_BYTES
         && origins.filter(|origin| **origin != row.listing.origin).count() < SET_ASIDE_ORIGINS

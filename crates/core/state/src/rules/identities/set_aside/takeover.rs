@@ -36,9 +36,9 @@ pub(super) fn drop_harmless(state: &RegionState, new_rows: &NewRows, rows: &mut 
         let new = new_rows.get(&row.listing.row).and_then(Option::as_ref);
         may_restrict(state.identities(), row, new)
     };
-    let accounts: BTreeSet<AccountId> =
-        rows.iter().filter(restricts).map(|row| row.listing.account).collect();
-    rows.retain(|row| accounts.contains(&row.listing.account));
+    let accounts: BTreeSet<Option<AccountId>> =
+        rows.iter().filter(restricts).map(|row| row.listing.restricted()).collect();
+    rows.retain(|row| accounts.contains(&row.listing.restricted()));
 }
 
 fn may_restrict(own: &IdentityTable, row: &SetAsideRow, new: Option<&IdentityRow>) -> bool {
@@ -59,7 +59,9 @@ fn may_restrict(own: &IdentityTable, row: &SetAsideRow, new: Option<&IdentityRow
         (Some(IdentityRow::AccessKey(key)), Some(_)) => key.status == AccessKeyStatus::Inactive,
         (_, _) => match row.listing.row {
             IdentityRowId::InstanceProfile(_) | IdentityRowId::AccountAlias(_) => false,
-            IdentityRowId::Membership(_) | IdentityRowId::ControlPolicy(..) => true,
+            IdentityRowId::Membership(_)
+            | IdentityRowId::ControlPolicy(..)
+            | IdentityRowId::UnitPolicy(..) => true,
             // A new row has no effect on others until a changed row refers to it.
             _ => new.is_some(),
         },
