@@ -125,5 +125,6 @@ fn operator_files(folder: &Path) -> Result<CertifiedPem> {
 
 fn read(folder: &Path, name: &str) -> Result<String> {
     let file = folder.join(name);
-    std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))
+    meridian_system::text_file::read(&file, 1)
+        .with_context(|| format!("reading {}", file.display()))
 }

@@ -65,10 +65,10 @@ def test_an_external_key_store(chromium: Chromium, tmp_path: pathlib.Path, view:
         page.follow("Create external key store")
         page.fill("Name", MARKUP)
         page.fill("Proxy endpoint", "https://a.xks.test")
-        page.upload("Proxy configuration", proxy_file("/one/kms/xks/v1", CREDENTIAL, "utf-16"))
+        page.upload("Proxy configuration", proxy_file("/one/kms/xks/v1", CREDENTIAL, "utf-32"))
         page.submit()
-        assert "encoded as UTF-16" in page.mistake() and page.value("Name") == MARKUP
-        page.upload("Proxy configuration", proxy_file("/one/kms/xks/v1", CREDENTIAL, "utf-8-sig"))
+        assert "The file is not valid JSON" in page.mistake() and page.value("Name") == MARKUP
+        page.upload("Proxy configuration", proxy_file("/one/kms/xks/v1", CREDENTIAL, "utf-16"))
         page.submit()
         store = only_store(kms)["CustomKeyStoreId"]
         assert page.text("h1") == MARKUP and "/one/kms/xks/v1" in page.card("Details")

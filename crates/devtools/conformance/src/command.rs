@@ -9,6 +9,7 @@ use futures::future::LocalBoxFuture;
 use meridian_client::LastingConnection;
 use meridian_system::private_files::ownership::{check_report_file, write_report};
 use meridian_system::shown_text::printable;
+use meridian_system::text_file;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -150,7 +151,8 @@ fn chosen_cases(arguments: &ConformanceArguments) -> Result<Vec<Case>> {
     let mut cases = cases::built_in()?;
     for file in &arguments.cases {
         let name = file.display().to_string();
-        let text = std::fs::read_to_string(file).with_context(|| format!("reading {name}"))?;
+        let text =
+            text_file::read(file, FILE_MEBIBYTES_MAX).with_context(|| format!("reading {name}"))?;
         cases::merge(&mut cases, cases::parse(&name, &text)?)?;
     }
     if let Some(only) = &arguments.only {
@@ -162,9 +164,13 @@ fn chosen_cases(arguments: &ConformanceArguments) -> Result<Vec<Case>> {
     Ok(cases)
 }
 
+/// Far more than all built-in cases take.
+const FILE_MEBIBYTES_MAX: u64 = 64;
+
 fn read_known(file: &Path) -> Result<Known> {
-    let text = std::fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    serde_json::from_slice(&text)
+    let text = text_file::read(file, FILE_MEBIBYTES_MAX)
+        .with_context(|| format!("reading {}", file.display()))?;
+    serde_json::from_str(&text)
         .with_context(|| format!("{} is not an object with names and reasons", file.display()))
 }
 

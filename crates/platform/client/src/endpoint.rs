@@ -243,7 +243,8 @@ pub fn authorities(ca_file: Option<&Path>) -> Result<RootCertStore> {
 fn authorities_of(ca_file: &Path) -> Result<RootCertStore> {
     let reading = || format!("reading certificates from {}", ca_file.display());
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(ca_file).with_context(reading)? {
+    let pem = meridian_system::text_file::read(ca_file, 16).with_context(reading)?;
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
         roots.add(certificate.with_context(reading)?).with_context(reading)?;
     }
     ensure!(!roots.is_empty(), "{} contains no certificate", ca_file.display());

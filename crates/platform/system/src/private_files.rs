@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use crate::text_file::{self, BYTE_ORDER_MARK};
+use crate::text_file;
 
 /// Far more than any secret needs.
 const SECRET_MEBIBYTES_MAX: u64 = 1;
@@ -59,14 +59,6 @@ pub fn private_folder(folder: &Path) -> Result<(), FileError> {
 /// # Errors
 /// Those of [`text_file::read`].
 pub fn read_secret(file: &Path) -> io::Result<String> {
-    Ok(read_secret_verbatim(file)?.trim_start_matches(BYTE_ORDER_MARK).to_owned())
-}
-
-/// Like [`read_secret`], but keeps a byte order mark.
-///
-/// # Errors
-/// Those of [`text_file::read`].
-pub fn read_secret_verbatim(file: &Path) -> io::Result<String> {
     let metadata = fs::metadata(file)?;
     let mode = metadata.mode() & 0o7777;
     if metadata.is_file() && mode & 0o077 != 0 {
@@ -76,7 +68,7 @@ pub fn read_secret_verbatim(file: &Path) -> io::Result<String> {
              0600"
         );
     }
-    text_file::read_verbatim(file, SECRET_MEBIBYTES_MAX)
+    text_file::read(file, SECRET_MEBIBYTES_MAX)
 }
 
 /// Creates a file and syncs it to disk.
@@ -195,7 +187,7 @@ pub fn read_or_make<E: From<FileError>>(
 /// # Errors
 /// Names the file.
 pub fn read_text(file: &Path) -> Result<String, FileError> {
-    fs::read_to_string(file).map_err(FileError::during("reading", file))
+    text_file::decode(&read_bytes(file)?).map_err(FileError::during("reading", file))
 }
 
 /// Returns the content of a file.

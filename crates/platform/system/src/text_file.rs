@@ -4,22 +4,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
-/// The invisible character with which some programs begin a file.
-pub const BYTE_ORDER_MARK: char = '\u{feff}';
-
-/// Reads UTF-8, or UTF-16 with a byte order mark. The mark is not part of the result.
-///
-/// # Errors
-/// Those of [`read_verbatim`].
-pub fn read(file: &Path, mebibytes_max: u64) -> io::Result<String> {
-    Ok(read_verbatim(file, mebibytes_max)?.trim_start_matches(BYTE_ORDER_MARK).to_owned())
-}
-
-/// Like [`read`], but keeps the byte order mark.
+/// Reads a file, and [`decode`]s it.
 ///
 /// # Errors
 /// If the file cannot be read, is too large, or has another encoding.
-pub fn read_verbatim(file: &Path, mebibytes_max: u64) -> io::Result<String> {
+pub fn read(file: &Path, mebibytes_max: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     let mut limited = File::open(file)?.take(mebibytes_max << 20);
     limited.read_to_end(&mut bytes)?;
@@ -27,32 +16,20 @@ pub fn read_verbatim(file: &Path, mebibytes_max: u64) -> io::Result<String> {
         let message = format!("it must be smaller than {mebibytes_max} MiB");
         return Err(io::Error::new(ErrorKind::FileTooLarge, message));
     }
-    decode(bytes).ok_or_else(unsupported_encoding)
+    decode(&bytes)
 }
 
-/// Refuses UTF-16 without a byte order mark, which is also valid as UTF-8.
+/// Decodes UTF-8, or UTF-16 with a byte order mark. The mark is not part of the result.
 ///
 /// # Errors
-/// If the text has a zero character.
-pub fn check_encoding(text: &str) -> io::Result<()> {
-    if text.contains('\0') { Err(unsupported_encoding()) } else { Ok(()) }
-}
-
-fn unsupported_encoding() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "its encoding is not supported; save it as UTF-8")
-}
-
-fn decode(bytes: Vec<u8>) -> Option<String> {
-    match bytes[..] {
-        [0xff, 0xfe, ..] => utf16(&bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(&bytes, u16::from_be_bytes),
-        _ => String::from_utf8(bytes).ok(),
+/// If the bytes have another encoding.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    if is_malformed {
+        let message = "its encoding is not supported; save it as UTF-8";
+        return Err(io::Error::new(ErrorKind::InvalidData, message));
     }
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+    Ok(text.into_owned())
 }
 
 #[cfg(test)]
@@ -63,14 +40,14 @@ mod tests {
     fn encodings() {
         let cases: [(&[u8], Option<&str>); 6] = [
             (b"a\xc3\xa4", Some("a\u{e4}")),
-            (b"\xef\xbb\xbfa", Some("\u{feff}a")),
-            (b"\xff\xfea\0\xe4\0", Some("\u{feff}a\u{e4}")),
-            (b"\xfe\xff\0a", Some("\u{feff}a")),
+            (b"\xef\xbb\xbfa", Some("a")),
+            (b"\xff\xfea\0\xe4\0", Some("a\u{e4}")),
+            (b"\xfe\xff\0a", Some("a")),
             (b"\xff\xfea", None),
             (b"a\xe4", None),
         ];
         for (bytes, expected) in cases {
-            assert_eq!(decode(bytes.to_vec()).as_deref(), expected, "{bytes:?}");
+            assert_eq!(decode(bytes).ok().as_deref(), expected, "{bytes:?}");
         }
     }
 

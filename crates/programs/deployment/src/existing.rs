@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
 use meridian_model::Region;
 use serde::Deserialize;
 
 use crate::error::{DeploymentError, Result};
 use crate::folder::folders;
 use crate::members::{CONFIGURATION, Members};
+use crate::toml_file::Toml;
 
 /// The settings that say which nodes a Region has.
 #[derive(Deserialize)]

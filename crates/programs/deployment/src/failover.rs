@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
 use meridian_model::nodes::default_witness;
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::ClusterCa;
@@ -24,6 +24,7 @@ use crate::generated::Generated;
 use crate::members::{CONFIGURATION, Members, edit, parse};
 use crate::new_files::create;
 use crate::quoting::toml_string;
+use crate::toml_file::Toml;
 
 /// File name of the configuration of a witness.
 pub const WITNESS_FILE: &str = "witness.toml";

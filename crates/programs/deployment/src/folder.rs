@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
 use meridian_model::nodes::{operator_dns_name, operator_of_dns_name};
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
@@ -15,6 +15,7 @@ use crate::certificates::cluster_id;
 use crate::error::{DeploymentError, Result};
 use crate::generated::Generated;
 use crate::new_files::{create, require_absent};
+use crate::toml_file::Toml;
 
 /// Folder of one node.
 #[derive(Debug)]

@@ -34,6 +34,7 @@ mod sealing;
 mod settings;
 #[cfg(test)]
 mod tests;
+pub mod toml_file;
 
 pub use backups::{BUCKET_CREDENTIALS, BackupPlace, Backups, InvalidPlace};
 pub use cluster_files::{ClusterInit, Initialized};

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
 use meridian_model::{AccountId, Region};
 use meridian_system::private_files::{FileError, replace};
 use serde::Deserialize;
@@ -25,6 +25,7 @@ use crate::failover::{FailoverInit, REGIONS_WITHOUT_WITNESS_MIN};
 use crate::folder::{Deployment, NodeFolder};
 use crate::generated::Generated;
 use crate::members::CONFIGURATION;
+use crate::toml_file::Toml;
 
 /// File name of the record, in the folder of the CA.
 pub(crate) const RECORD: &str = "arguments.toml";

@@ -27,7 +27,8 @@ pub fn roots(files: &[PathBuf], fingerprints: &[String]) -> Result<AttestationRo
 
 fn add_file(roots: &mut AttestationRoots, file: &Path) -> Result<()> {
     let mut count = 0;
-    for certificate in CertificateDer::pem_file_iter(file)? {
+    let pem = meridian_system::text_file::read(file, 16)?;
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
         roots.trust_certificate(&certificate?)?;
         count += 1;
     }

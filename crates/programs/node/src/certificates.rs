@@ -203,7 +203,8 @@ pub(crate) fn read_files(tls: &TlsSection, api: Option<&PathBuf>) -> Result<Vec<
 
 fn read_file(kind: CertificateKind, file: &Path) -> Result<CertificateFile> {
     let choose = if kind == CertificateKind::Ca { Timestamp::max } else { Timestamp::min };
-    let expires_at = expiries(&std::fs::read(file)?)?.into_iter().reduce(choose);
+    let expires_at =
+        expiries(meridian_system::text_file::read(file, 1)?.as_bytes())?.into_iter().reduce(choose);
     let expires_at = expires_at.context("the file contains no certificate")?;
     let refused_at = if kind == CertificateKind::Api {
         let seconds = u64::try_from(meridian_server::tls::expiry(file)?).unwrap_or(0);

@@ -42,7 +42,10 @@ pub(crate) fn read(
 fn read_key(file: &Path, open: Opener<'_>) -> Result<Option<String>> {
     let content = std::fs::read(file).context("reading the file")?;
     if !is_sealed_region_key(&content) {
-        return Ok(Some(String::from_utf8(content).context("the file is not in PEM format")?));
+        return Ok(Some(
+            meridian_system::text_file::decode(&content)
+                .context("the file is not in PEM format")?,
+        ));
     }
     let opened = open(&content).transpose().context("this node's root key cannot open it")?;
     Ok(opened.map(|pem| String::from_utf8_lossy(pem.expose()).into_owned()))

@@ -7,8 +7,7 @@ use meridian_admin::Passphrase;
 use meridian_crypto::{RootKey, SecretBytes};
 use meridian_seals::{SealFile, Unlock, passphrase};
 use meridian_system::error_text::with_causes;
-use meridian_system::private_files::read_secret_verbatim;
-use meridian_system::text_file;
+use meridian_system::private_files::read_secret;
 
 use crate::config::SealSection;
 
@@ -66,7 +65,11 @@ pub fn open_if_clear(seal: &SealSection) -> Option<RootKey> {
 /// # Errors
 /// Names the file.
 pub fn read_passphrase(file: &Path) -> Result<Passphrase> {
-    Passphrase::parse(read(file)?).with_context(|| file.display().to_string())
+    let text = read(file)?;
+    // In a slot of an earlier version, a byte order mark may have counted towards the length.
+    let marked = format!("{}{text}", passphrase::BYTE_ORDER_MARK);
+    let parsed = Passphrase::parse(text).or_else(|_| Passphrase::parse(marked));
+    parsed.with_context(|| file.display().to_string())
 }
 
 /// Reads the passphrase for a new slot, in the spelling that every similar text has.
@@ -76,12 +79,13 @@ pub fn read_passphrase(file: &Path) -> Result<Passphrase> {
 pub fn read_new_passphrase(file: &Path) -> Result<SecretBytes> {
     let text = passphrase::canonical(&read(file)?);
     let name = || file.display().to_string();
-    text_file::check_encoding(&text).with_context(name)?;
+    // Nobody could type such a passphrase again.
+    ensure!(!text.contains('\0'), "{}: it contains a zero character; save it as UTF-8", name());
     Ok(Passphrase::parse(text).with_context(name)?.to_secret())
 }
 
 fn read(file: &Path) -> Result<String> {
-    read_secret_verbatim(file).with_context(|| format!("reading {}", file.display()))
+    read_secret(file).with_context(|| format!("reading {}", file.display()))
 }
 
 /// Asks for the passphrase on the terminal, without echo.

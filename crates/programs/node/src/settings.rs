@@ -213,7 +213,7 @@ fn with_file_contents(config: &NodeConfig) -> Result<NodeConfig> {
 /// Returns the content of a file without white space, which editors change. It is empty if the file
 /// can't be read, because the code that uses the file reports that.
 fn comparable_content(file: &Path) -> String {
-    String::from_utf8_lossy(&std::fs::read(file).unwrap_or_default()).split_whitespace().collect()
+    meridian_system::private_files::read_text(file).unwrap_or_default().split_whitespace().collect()
 }
 
 /// Returns who may use which backend, and whom the node trusts. The other settings of a backend say

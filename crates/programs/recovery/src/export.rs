@@ -13,6 +13,7 @@ use meridian_node::config::NodeConfig;
 use meridian_state::MaterialRecord;
 use meridian_state::records::quorum::Action;
 use meridian_system::private_files::{FileError, write_new};
+use meridian_system::text_file;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::{Value, json};
@@ -73,13 +74,11 @@ fn read_der(file: &Path) -> Result<Vec<u8>> {
     std::fs::File::open(file)
         .and_then(|opened| opened.take(PUBLIC_KEY_BYTES_MAX).read_to_end(&mut content))
         .map_err(FileError::during("reading", file))?;
-    // Also removes byte order marks and the zero bytes of UTF-16.
-    let mut text: Vec<u8> =
-        content.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
-    if let Ok(der) = SubjectPublicKeyInfoDer::from_pem_slice(&text) {
+    let Ok(mut text) = text_file::decode(&content) else { return Ok(content) };
+    if let Ok(der) = SubjectPublicKeyInfoDer::from_pem_slice(text.as_bytes()) {
         return Ok(der.to_vec());
     }
-    text.retain(|byte| !byte.is_ascii_whitespace());
+    text.retain(|sign| !sign.is_ascii_whitespace());
     Ok(STANDARD.decode(text).unwrap_or(content))
 }
 

@@ -121,7 +121,8 @@ pub fn has_expired(expiry: i64) -> bool {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })
+    let text = meridian_system::text_file::read(path, 1);
+    text.map(String::into_bytes).map_err(|source| TlsError::Read { path: path.to_owned(), source })
 }
 
 pub(crate) fn acceptor(config: Arc<ServerConfig>) -> TlsAcceptor {

@@ -28,7 +28,7 @@ impl Credential {
                 make(file)?;
                 tracing::info!(file = %file.display(), "a new credential was created");
             }
-            Self::parse(&std::fs::read_to_string(file)?)
+            Self::parse(&meridian_system::text_file::read(file, 1)?)
         };
         load().with_context(|| format!("--credential {}", file.display()))
     }
@@ -36,9 +36,8 @@ impl Credential {
     /// The members are those of UpdateCustomKeyStore, so its decoder checks them.
     fn parse(text: &str) -> Result<Self> {
         // The text of the error could contain the secret.
-        let mut members: Map<String, Value> =
-            serde_json::from_str(text.trim_start_matches('\u{feff}'))
-                .map_err(|error| anyhow!("line {} is not part of a JSON object", error.line()))?;
+        let mut members: Map<String, Value> = serde_json::from_str(text)
+            .map_err(|error| anyhow!("line {} is not part of a JSON object", error.line()))?;
         members.insert("CustomKeyStoreId".to_owned(), "any".into());
         let request =
             Request::decode(Operation::UpdateCustomKeyStore, &serde_json::to_vec(&members)?)?;

@@ -10,6 +10,7 @@ use meridian_crypto::{RootKey, SecretBytes};
 use meridian_key_stores::hsm::TokenPlace;
 use meridian_storage::vault::FileSeal;
 use meridian_system::private_files::FileError;
+use meridian_system::text_file;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -37,12 +38,9 @@ struct Version {
 /// Returns whether the content of a file is JSON with slots.
 #[must_use]
 pub fn has_slots(content: &[u8]) -> bool {
-    json_of(content).starts_with(b"{")
-}
-
-/// Leaves out what editors put before the text.
-fn json_of(content: &[u8]) -> &[u8] {
-    content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content).trim_ascii_start()
+    text_file::decode(content)
+        .map(Zeroizing::new)
+        .is_ok_and(|text| text.trim_start().starts_with('{'))
 }
 
 fn is_valid_name(name: &str) -> bool {
@@ -86,12 +84,13 @@ impl SealFile {
 
     /// The errors of the parser are left out, because they could quote a key.
     fn parse(content: &[u8]) -> Result<Self, ContentError> {
-        let json = json_of(content);
-        let Version { format } = serde_json::from_slice(json).map_err(|_| ContentError::Damaged)?;
+        let json =
+            text_file::decode(content).map(Zeroizing::new).map_err(|_| ContentError::Damaged)?;
+        let Version { format } = serde_json::from_str(&json).map_err(|_| ContentError::Damaged)?;
         if format != FORMAT {
             return Err(ContentError::Newer(format));
         }
-        let file: Self = serde_json::from_slice(json).map_err(|_| ContentError::Damaged)?;
+        let file: Self = serde_json::from_str(&json).map_err(|_| ContentError::Damaged)?;
         if !(1..=SLOTS_MAX).contains(&file.slots.len()) {
             return Err(ContentError::SlotCount(file.slots.len()));
         }

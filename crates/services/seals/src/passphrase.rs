@@ -4,9 +4,12 @@
 //! file, so a slot is opened with each spelling in turn.
 
 use meridian_crypto::SecretBytes;
-use meridian_system::text_file::BYTE_ORDER_MARK;
+
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
+
+/// The invisible character with which some programs begin a file.
+pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Returns the text without a byte order mark and without white space at its end, with composed
 /// accents (Unicode NFC).

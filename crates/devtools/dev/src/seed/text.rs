@@ -15,7 +15,7 @@ const WORD_LENGTH_MAX: usize = 24;
 /// Returns the text of a file, with line feeds as its line endings.
 pub(super) fn read(file: &Path, mebibytes_max: u64) -> Result<String> {
     let text = text_file::read(file, mebibytes_max)?;
-    text_file::check_encoding(&text)?;
+
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
+use meridian_deployment::toml_file::Toml;
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_replication::PeerAddress;
 use meridian_state::records::plans::{DEFAULT_AFTER_SECONDS, Terms};

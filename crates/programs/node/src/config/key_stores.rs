@@ -4,8 +4,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
 use meridian_deployment::parse_errors::describe;
+use meridian_deployment::toml_file::Toml;
 use meridian_key_stores::Backends;
 use meridian_key_stores::config::KeyStoresSection;
 use serde::Deserialize;
@@ -22,7 +23,7 @@ struct KeyStoresFile {
 /// Names the file and the setting.
 pub fn load_key_stores(file: &Path) -> Result<Backends> {
     let load = || {
-        let figment = Figment::from(Toml::string(&std::fs::read_to_string(file)?));
+        let figment = Figment::from(Toml::string(&meridian_system::text_file::read(file, 1)?));
         let KeyStoresFile { mut key_stores } =
             figment.extract().map_err(|error| anyhow!(describe(&error)))?;
         for path in key_stores.paths() {

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use figment::Figment;
-use figment::providers::{Env, Format, Serialized, Toml};
+use figment::providers::{Env, Format, Serialized};
 use meridian_deployment::parse_errors::describe;
+use meridian_deployment::toml_file::Toml;
 use serde::de::DeserializeOwned;
 
 use super::RaftSection;

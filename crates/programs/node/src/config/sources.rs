@@ -5,7 +5,8 @@ use std::path::Path;
 
 use anyhow::Result;
 use figment::Figment;
-use figment::providers::{Format, Toml};
+use figment::providers::Format;
+use meridian_deployment::toml_file::Toml;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -108,7 +108,7 @@ pub(crate) fn certified(certificate: &Path, key: &Path) -> Result<CertifiedPem> 
 }
 
 pub(crate) fn read(path: &Path, setting: &str) -> Result<String> {
-    std::fs::read_to_string(path)
+    meridian_system::text_file::read(path, 1)
         .with_context(|| format!("reading {} ([tls] {setting})", path.display()))
 }
 

@@ -52,7 +52,8 @@ impl HsmCluster {
         let program = program.map_or_else(find_program, |path| Ok(path.to_owned()))?;
         ensure!(program.is_file(), "hsm_agent: there is no file {}", program.display());
         let place = || format!("trust_anchor: {}", section.trust_anchor.display());
-        let text = std::fs::read_to_string(&section.trust_anchor).with_context(place)?;
+        let text =
+            meridian_system::text_file::read(&section.trust_anchor, 1).with_context(place)?;
         let trust_anchor = certificate(&text).context("no PEM certificate").with_context(place)?;
         Ok(Self { section: section.clone(), program: std::path::absolute(program)?, trust_anchor })
     }

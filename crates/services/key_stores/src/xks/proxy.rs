@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use meridian_client::{Endpoint, authorities};
 use meridian_model::AccountId;
 use meridian_state::records::key_stores::EndpointService;
-use meridian_system::private_files::read_bytes;
+use meridian_system::private_files::read_text;
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -77,11 +77,11 @@ fn tls(section: &ProxySection) -> Result<ClientConfig> {
     let mut config = match (&section.client_certificate, &section.client_key) {
         (None, None) => builder.with_no_client_auth(),
         (Some(certificate), Some(key)) => {
-            let chain = CertificateDer::pem_file_iter(certificate)
-                .and_then(Iterator::collect)
+            let chain = CertificateDer::pem_slice_iter(read_text(certificate)?.as_bytes())
+                .collect::<Result<_, _>>()
                 .with_context(|| format!("reading {}", certificate.display()))?;
             // The parser's errors can quote the key.
-            let key = PrivateKeyDer::from_pem_slice(&read_bytes(key)?)
+            let key = PrivateKeyDer::from_pem_slice(read_text(key)?.as_bytes())
                 .ok()
                 .with_context(|| format!("{} is not a private key in PEM format", key.display()))?;
             builder

@@ -1,5 +1,6 @@
 //! The configuration file that a proxy generates for the console.
 
+use meridian_system::text_file;
 use serde_json::Value;
 
 const CREDENTIAL: &str = "XksProxyAuthenticationCredential";
@@ -15,11 +16,9 @@ pub(super) struct ProxyFile {
 impl ProxyFile {
     /// Reads a file. The reason for a refusal never contains a part of it.
     pub(super) fn parse(content: &[u8]) -> Result<Self, String> {
-        if matches!(content, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]) {
-            return Err("The file is encoded as UTF-16. Save it as UTF-8.".to_owned());
-        }
-        let content = content.strip_prefix("\u{feff}".as_bytes()).unwrap_or(content);
-        let json: Value = serde_json::from_slice(content).map_err(|error| {
+        let content = text_file::decode(content)
+            .map_err(|_| "The file's encoding isn't supported. Save it as UTF-8.")?;
+        let json: Value = serde_json::from_str(&content).map_err(|error| {
             format!(
                 "The file is not valid JSON: see line {}, column {}.",
                 error.line(),
@@ -54,17 +53,11 @@ mod tests {
 
     #[test]
     fn files_of_windows_are_read() {
-        let file = ProxyFile::parse(format!("\u{feff}{FILE}").as_bytes()).expect("valid");
-        assert_eq!((file.path.as_deref(), file.secret), (Some("/kms/xks/v1"), None));
-    }
-
-    #[test]
-    fn utf_16_is_named_with_and_without_its_mark() {
-        for text in [FILE.to_owned(), format!("\u{feff}{FILE}")] {
-            for encode in [u16::to_le_bytes, u16::to_be_bytes] {
-                let content: Vec<u8> = text.encode_utf16().flat_map(encode).collect();
-                assert!(refusal(&content).contains("UTF-16"));
-            }
+        let marked = format!("\u{feff}{FILE}");
+        let utf_16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in [marked.as_bytes(), &utf_16] {
+            let file = ProxyFile::parse(content).expect("valid");
+            assert_eq!((file.path.as_deref(), file.secret), (Some("/kms/xks/v1"), None));
         }
     }
 
