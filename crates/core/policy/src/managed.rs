@@ -79,7 +79,9 @@ const READ_ONLY_ACCESS: ManagedPolicy = ManagedPolicy {
     document: concat!(
         r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["#,
         r#""iam:Generate*","iam:Get*","iam:List*","iam:Simulate*","#,
-        r#""kms:Describe*","kms:Get*","kms:List*","#,
+        r#""kms:Describe*","kms:Get*","kms:List*","s3:Get*","s3:List*","#,
+        r#""cloudformation:Describe*","cloudformation:Get*","cloudformation:List*","#,
+        r#""cloudformation:ValidateTemplate","#,
         r#""cloudtrail:LookupEvents","cloudwatch:Describe*","cloudwatch:Get*","#,
         r#""cloudwatch:List*","events:Describe*","events:List*","events:Test*","#,
         r#""logs:Describe*","logs:ListTagsForResource","logs:TestMetricFilter","#,
@@ -142,8 +144,20 @@ const LAMBDA_BASIC_EXECUTION: ManagedPolicy = ManagedPolicy {
     ),
 };
 
+/// Allows reading stacks. `cdk bootstrap` attaches it to the role that deploys.
+const CLOUDFORMATION_READ_ONLY_ACCESS: ManagedPolicy = ManagedPolicy {
+    path: "/",
+    name: "AWSCloudFormationReadOnlyAccess",
+    description: "Provides read only access to CloudFormation.",
+    document: concat!(
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["#,
+        r#""cloudformation:Describe*","cloudformation:Get*","cloudformation:List*","#,
+        r#""cloudformation:ValidateTemplate"],"Resource":"*"}]}"#
+    ),
+};
+
 /// The policies, by the storage format from which every node has them.
-const BY_FORMAT: [(u8, &[ManagedPolicy]); 3] = [
+const BY_FORMAT: [(u8, &[ManagedPolicy]); 4] = [
     (0, &[ADMINISTRATOR_ACCESS, KEY_MANAGEMENT_POWER_USER, IAM_FULL_ACCESS, IAM_READ_ONLY_ACCESS]),
     (
         11,
@@ -156,6 +170,7 @@ const BY_FORMAT: [(u8, &[ManagedPolicy]); 3] = [
         ],
     ),
     (15, monitoring::POLICIES),
+    (16, &[CLOUDFORMATION_READ_ONLY_ACCESS]),
 ];
 
 /// Returns all managed policies.

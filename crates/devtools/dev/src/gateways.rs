@@ -66,6 +66,7 @@ impl Gateways<'_> {
             Arc::new(Gateway::new(Settings {
                 regions,
                 control: Some(Arc::clone(&control)),
+                serves_stacks: true,
                 limits: Limits::default(),
                 metrics: self.metrics.clone(),
             }))

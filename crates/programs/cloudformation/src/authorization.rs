@@ -15,7 +15,7 @@ use crate::client::Api;
 use crate::error::{ApiError, Result};
 
 /// The codes of a node's refusals, and their names in the query protocol.
-const REFUSALS: [(&str, &str, StatusCode); 8] = [
+const REFUSALS: [(&str, &str, StatusCode); 9] = [
     ("AccessDeniedException", "AccessDenied", StatusCode::FORBIDDEN),
     ("ExpiredTokenException", "ExpiredToken", StatusCode::FORBIDDEN),
     ("IncompleteSignatureException", "IncompleteSignature", StatusCode::BAD_REQUEST),
@@ -24,6 +24,7 @@ const REFUSALS: [(&str, &str, StatusCode); 8] = [
     ("ThrottlingException", "Throttling", StatusCode::BAD_REQUEST),
     ("UnrecognizedClientException", "InvalidClientTokenId", StatusCode::FORBIDDEN),
     ("UnsupportedOperationException", "InvalidAction", StatusCode::BAD_REQUEST),
+    ("ValidationException", "ValidationError", StatusCode::BAD_REQUEST),
 ];
 
 /// A request of a client, as it has arrived.
@@ -47,6 +48,13 @@ impl Incoming {
     /// Has the request authorized and recorded. Returns a session if the action needs one.
     pub(crate) async fn authorize(&self, action: Action) -> Result<Option<StackSession>> {
         Ok(self.ask(&Question::Authorize(Box::new(action))).await?.session)
+    }
+
+    /// Returns the session with which the request would act. Nothing is recorded.
+    pub(crate) async fn try_out(&self, action: &Action) -> Result<StackSession> {
+        let action = Action { needs_session: true, ..action.clone() };
+        let grant = self.ask(&Question::Try(Box::new(action))).await?;
+        grant.session.ok_or_else(|| ApiError::unavailable("The node has given no session."))
     }
 
     async fn ask(&self, question: &Question) -> Result<Grant> {

@@ -1,4 +1,4 @@
-//! Sends the requests of a stack to the public API, signed with the session of its caller.
+//! Sends the requests of a stack to the public API, signed with the session of its caller or role.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use http::request::Parts;
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use meridian_aws_protocol::sigv4::{self, ClientCredentials, TARGET};
-use meridian_identity::delegation::CREATION_TOKEN;
+use meridian_identity::delegation::{CREATION_TOKEN, PRINCIPAL};
 use meridian_model::{Clock as _, Region};
 use meridian_server::body::BodySource;
 use meridian_server::{Connection, Handler};
@@ -18,6 +18,7 @@ use meridian_system::SystemClock;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::authorization::Incoming;
 use crate::resources::call::{Call, Service};
 use crate::stacks::Authority;
 
@@ -29,7 +30,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The time that a new role or user may take to reach the stack's Region.
 const REPLICATION_TIME: Duration = Duration::from_secs(5);
-const AGENT: &str = "cloudformation.amazonaws.com";
 
 /// The API of a cluster, in this process.
 pub(crate) trait Api: Send + Sync {
@@ -60,7 +60,7 @@ impl<H: Handler> Api for H {
 
 /// A request that has failed.
 #[derive(Debug, thiserror::Error)]
-#[error("{operation} failed with {code}: {message}")]
+#[error("{operation} failed with {code}: {message}{}", advice(code, message))]
 pub(crate) struct CallError {
     operation: String,
     pub(crate) code: String,
@@ -152,17 +152,27 @@ impl Client {
         })
     }
 
+    /// Returns a request as if it had just arrived, so that a node can be asked about it.
+    pub(crate) fn as_incoming(&self, call: &Call) -> Option<Incoming> {
+        let (parts, body) = self.signed(call)?;
+        let connection = self.connection.duplicate();
+        Some(Incoming { api: Arc::clone(&self.api), connection, parts, body })
+    }
+
     fn signed(&self, call: &Call) -> Option<(Parts, Bytes)> {
-        let (signing_name, target) = names(call.service);
-        let mut request = Request::post("/").header(HOST, AGENT).header(USER_AGENT, AGENT);
-        let body = if call.service == Service::Iam {
-            request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-            request = request.header(ACCEPT, "application/json");
-            form(call)
-        } else {
-            request = request.header(CONTENT_TYPE, "application/x-amz-json-1.1");
-            request = request.header(TARGET, format!("{target}.{}", call.operation));
-            call.parameters.to_string()
+        let (signing_name, protocol) = protocol_of(call.service);
+        let mut request = Request::post("/").header(HOST, PRINCIPAL).header(USER_AGENT, PRINCIPAL);
+        let body = match protocol {
+            Protocol::Query { version } => {
+                request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+                request = request.header(ACCEPT, "application/json");
+                form(call, version)
+            }
+            Protocol::Json { target } => {
+                request = request.header(CONTENT_TYPE, "application/x-amz-json-1.1");
+                request = request.header(TARGET, format!("{target}.{}", call.operation));
+                call.parameters.to_string()
+            }
         };
         if let Some(token) = &self.token {
             request = request.header("x-amz-security-token", token);
@@ -179,28 +189,57 @@ impl Client {
 }
 
 impl CallError {
+    /// Returns whether the service has refused what the request says, whoever sends it and when.
+    pub(crate) fn refuses_settings(&self) -> bool {
+        const CODES: [&str; 4] =
+            ["InvalidParameter", "InvalidEventPattern", "NotFound", "Validation"];
+        !self.is_transient
+            && !self.may_have_happened
+            && CODES.iter().any(|code| self.code.contains(code))
+    }
     /// Returns whether the code, or the end of the message, is in the list.
     fn is_any_of(&self, list: &[&str]) -> bool {
         list.iter().any(|it| self.code == *it || it.contains(' ') && self.message.ends_with(it))
     }
 }
 
-/// Returns the name of a service in signatures and in `X-Amz-Target`.
-const fn names(service: Service) -> (&'static str, &'static str) {
-    match service {
-        Service::Kms => ("kms", "TrentService"),
-        Service::Iam => ("iam", ""),
-        Service::Sns => ("sns", "AmazonSimpleNotificationService"),
-        Service::Events => ("events", "AWSEvents"),
-        Service::CloudWatch => ("monitoring", "GraniteServiceVersion20100801"),
-        Service::Logs => ("logs", "Logs_20140328"),
+/// Returns the setting that gets past a refusal, if there is one.
+fn advice(code: &str, message: &str) -> &'static str {
+    if code == "NoSuchEntity" && message.contains(":iam::aws:policy/") {
+        " To accept AWS managed policies that Meridian doesn't have, start `meridian dev` with \
+         --any-credentials."
+    } else if message.to_ascii_lowercase().contains("invalid principal") {
+        " If it names a role or user that exists only on AWS, create that first, or start \
+         `meridian dev` with --any-credentials."
+    } else {
+        ""
     }
 }
 
-fn form(call: &Call) -> String {
+enum Protocol {
+    Query { version: &'static str },
+    Json { target: &'static str },
+}
+
+/// Returns the name of a service in signatures, and the form of its requests.
+const fn protocol_of(service: Service) -> (&'static str, Protocol) {
+    use Protocol::{Json, Query};
+    match service {
+        Service::Kms => ("kms", Json { target: "TrentService" }),
+        Service::Iam => ("iam", Query { version: "2010-05-08" }),
+        Service::Sns => ("sns", Json { target: "AmazonSimpleNotificationService" }),
+        Service::Events => ("events", Json { target: "AWSEvents" }),
+        Service::CloudWatch => ("monitoring", Json { target: "GraniteServiceVersion20100801" }),
+        Service::Logs => ("logs", Json { target: "Logs_20140328" }),
+        Service::Sts => ("sts", Query { version: "2011-06-15" }),
+        Service::CloudFormation => ("cloudformation", Query { version: "2010-05-15" }),
+    }
+}
+
+fn form(call: &Call, version: &str) -> String {
     let mut pairs = vec![
         ("Action".to_owned(), call.operation.clone()),
-        ("Version".to_owned(), "2010-05-08".to_owned()),
+        ("Version".to_owned(), version.to_owned()),
     ];
     for (name, value) in call.parameters.as_object().into_iter().flatten() {
         flatten(name.clone(), value, &mut pairs);
@@ -252,9 +291,5 @@ fn decode(call: &Call, response: Option<Response<Bytes>>) -> Result<Value, CallE
         may_have_happened: status.is_server_error(),
     };
     error.is_transient |= error.is_any_of(TRY_AGAIN);
-    if error.message.contains(":iam::aws:policy/") && error.code == "NoSuchEntity" {
-        error.message += " To accept AWS managed policies that Meridian doesn't have, start \
-                          `meridian dev` with --any-credentials.";
-    }
     Err(error)
 }

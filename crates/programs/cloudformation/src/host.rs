@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::StatusCode;
 use http::request::Parts;
 use meridian_aws_protocol::sigv4::claimed_scope;
+use meridian_identity::delegation::QUESTION;
 use meridian_server::answer::Answer;
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::other_services::{self, is_for_kms};
@@ -123,6 +124,17 @@ impl<H: Handler> Handler for WithCloudFormation<H> {
         parts: &Parts,
         body: BodySource,
     ) -> Option<Answer> {
+        // With this header, a client could get a stack's session and pass for CloudFormation.
+        if parts.headers.contains_key(QUESTION) {
+            body::skip(body, self.limits()).await;
+            let message = format!("Only CloudFormation may send the header {QUESTION}.");
+            return Some(other_services::error(
+                parts,
+                StatusCode::FORBIDDEN,
+                "AccessDenied",
+                &message,
+            ));
+        }
         match self.cloudformation.as_ref().and_then(|it| Some((it, Route::of(parts)?))) {
             Some((own, route)) => Box::pin(self.serve(own, route, connection, parts, body)).await,
             None => self.api.answer(connection, parts, body).await,

@@ -3,11 +3,12 @@
 //! `host` picks out the requests, and `authorization` has a node verify, authorize and record each
 //! one. `api` decides what a request does to the `stacks`, with a `plan` of its `template`. The
 //! `engine` then carries that out: it gets the requests for each type from `resources`, and sends
-//! them through the `client`. `bootstrap` has the parts of S3 and SSM that the CDK needs, and
-//! `service` holds it all together.
+//! them through the `client`. `skipping` decides what both leave out. `bootstrap` has the parts of
+//! S3 and SSM that the CDK needs, and `service` holds it all together.
 //!
-//! Always true: a stack has only the permissions of its caller, a resource is created at most once,
-//! and nothing is sent before the intent to send it is on disk.
+//! Always true: a stack has only the permissions of its caller or of a role that the caller may
+//! pass, a resource is created at most once, and nothing is sent before the intent to send it is on
+//! disk.
 
 mod api;
 mod authorization;
@@ -19,6 +20,7 @@ mod host;
 mod plan;
 mod resources;
 mod service;
+mod skipping;
 mod stacks;
 mod template;
 

@@ -3,26 +3,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::resources::schema::{Mutability, Properties};
 use crate::resources::subject::Subject;
 use crate::resources::{ResourceType, Tags};
+use crate::skipping::{ADVICE, Reading, Wanted};
 use crate::stacks::Stack;
 use crate::stacks::deployment::{
     DeletionPolicy, Deployment, Effect, Output, Planned, PropertyChange, Proposal, ResourceChange,
 };
 use crate::stacks::resource::{Action, Resource};
-use crate::template::error::{Locate as _, Problem, Result, TemplateError, invalid};
-use crate::template::evaluator::{Evaluator, Exports, Place, SkippedValues, is_unknown};
+use crate::template::error::{Locate as _, Result, invalid, unsupported};
+use crate::template::evaluator::{Evaluator, Exports, Inputs, Place, is_unknown};
 use crate::template::parameters::bind;
-use crate::template::{Definition, OutputDefinition, Template};
-
-const SKIP_ADVICE: &str = "To deploy the rest, start Meridian with --skip-unsupported-resources.";
+use crate::template::secrets::Secrets;
+use crate::template::source::Source;
+use crate::template::stack_outputs::FindOutput;
+use crate::template::{Definition, OutputDefinition, Template, missing};
 
 pub(crate) struct Plan {
     pub(crate) deployment: Deployment,
     pub(crate) changes: Vec<ResourceChange>,
+    /// The capability that the caller has to acknowledge.
+    pub(crate) capability: Option<&'static str>,
 }
 
 /// The surroundings of a deployment.
@@ -30,17 +34,48 @@ pub(crate) struct Plan {
 pub(crate) struct Target<'a> {
     pub(crate) stack: &'a Stack,
     pub(crate) exports: &'a Exports,
+    pub(crate) find_output: FindOutput<'a>,
     pub(crate) skips_unsupported: bool,
 }
 
-pub(crate) fn plan(template: &Template, proposal: Proposal, target: Target<'_>) -> Result<Plan> {
-    let stack = target.stack;
-    let evaluator = Evaluator::new(template, &proposal.arguments, &stack.place, target.exports)?;
-    require_supported(template, &evaluator, target.skips_unsupported)?;
+/// Plans a deployment. An error is the message for the client, and has no secret.
+pub(crate) fn plan(
+    source: &Source,
+    proposal: &Proposal,
+    target: Target<'_>,
+) -> std::result::Result<Plan, String> {
+    let Target { stack, exports, find_output, skips_unsupported } = target;
+    let arguments = &proposal.arguments;
+    let secrets = &Secrets::new(arguments, &BTreeSet::new());
+    let inputs = Inputs { arguments, place: &stack.place, exports, find_output, secrets };
+    let planned = source.expand(inputs).and_then(|template| {
+        // Meridian stands in for the bucket and the SSM parameter that `cdk bootstrap` asks for.
+        let skips = skips_unsupported || template.is_cdk_bootstrap();
+        match plan_template(&template, proposal, stack, inputs, skips) {
+            Err(error) if error.is_unsupported() && !skips => {
+                // The advice is given only if it would help. If not, the other error is the cause.
+                plan_template(&template, proposal, stack, inputs, true)?;
+                Err(error.with_note(ADVICE))
+            }
+            planned => planned,
+        }
+    });
+    planned.map_err(|error| secrets.redact(&error.to_string()))
+}
+
+fn plan_template(
+    template: &Template,
+    proposal: &Proposal,
+    stack: &Stack,
+    inputs: Inputs<'_>,
+    skips_unsupported: bool,
+) -> Result<Plan> {
+    let evaluator = Evaluator::new(template, inputs)?;
+    require_supported(template, &evaluator, skips_unsupported)?;
     let mut planner = Planner {
         template,
         stack,
-        tags: &proposal.tags,
+        reading: Reading { stack_tags: &proposal.tags, skips_unsupported },
         evaluator,
         resources: BTreeMap::new(),
         changes: Vec::new(),
@@ -49,17 +84,21 @@ pub(crate) fn plan(template: &Template, proposal: Proposal, target: Target<'_>) 
         planner.plan_resource(logical_id).at_entry("Resources", logical_id)?;
     }
     let Planner { mut evaluator, resources, mut changes, .. } = planner;
-    let (_, skipped_outputs) = outputs(template, &mut evaluator)?;
+    outputs(template, &mut evaluator, skips_unsupported)?;
     let removed = stack.resources.values().filter(|it| !resources.contains_key(&it.logical_id));
     changes.extend(removed.map(|resource| change_of(resource, stack, Effect::Remove, Vec::new())));
     let deployment = Deployment {
         description: template.description.clone(),
         imports: evaluator.imports,
-        notice: notice(&resources, &skipped_outputs),
+        stack_outputs: evaluator.stack_outputs.into_iter().collect(),
+        secrets: inputs.secrets.all(),
+        skips_unsupported,
+        notice: None,
         resources,
-        proposal,
+        proposal: proposal.clone(),
     };
-    Ok(Plan { deployment, changes })
+    let capability = needed_capability(template).map(|(capability, _)| capability);
+    Ok(Plan { deployment, changes, capability })
 }
 
 /// Checks a template as far as that is possible without a cluster: it plans a new stack with the
@@ -68,62 +107,48 @@ pub(crate) fn plan(template: &Template, proposal: Proposal, target: Target<'_>) 
 /// # Errors
 /// The message that a client would get.
 pub fn check_template(text: &str, skips_unsupported: bool) -> std::result::Result<(), String> {
-    let template = Template::parse(text).map_err(|error| error.to_string())?;
-    let arguments = bind(&template.parameters, &BTreeMap::new(), skips_unsupported);
+    let source = Source::parse(text).map_err(|error| error.to_string())?;
+    let arguments = bind(&source.parameters, &BTreeMap::new());
     let proposal = Proposal {
         body: text.to_owned(),
         arguments: arguments.map_err(|error| error.to_string())?,
         tags: Tags::new(),
         capabilities: Vec::new(),
+        role_arn: None,
     };
     let account = "111122223333".parse().expect("twelve digits");
     let place = Place::new(account, "us-east-1".parse().expect("a Region"), "stack", "1");
-    let stack = &Stack::new(place, Timestamp::default());
-    let target = Target { stack, exports: &Exports::new(), skips_unsupported };
-    plan(&template, proposal, target).map(drop).map_err(|error| error.to_string())
+    let target = Target {
+        stack: &Stack::new(place, Timestamp::default()),
+        exports: &Exports::new(),
+        find_output: &|_| Err(invalid("There is no other stack.")),
+        skips_unsupported,
+    };
+    plan(&source, &proposal, target).map(drop)
 }
 
-/// Evaluates and checks the properties of a resource.
-pub(crate) fn properties(
-    kind: &ResourceType,
-    definition: &Definition,
-    stack_tags: &Tags,
-    evaluator: &mut Evaluator<'_>,
-) -> Result<Properties> {
-    let is_iam = kind.name.starts_with("AWS::IAM::");
-    let skipped =
-        if is_iam { SkippedValues::AllowedAsPolicyResource } else { SkippedValues::Refused };
-    let given =
-        definition.properties.as_ref().map_or(Ok(json!({})), |it| evaluator.evaluate(it, skipped));
-    given.and_then(|given| kind.read(&given, stack_tags)).at("Properties")
-}
-
-/// Returns the outputs, and the names of those that need a skipped resource.
+/// Returns the outputs, including those that are skipped.
 pub(crate) fn outputs(
     template: &Template,
     evaluator: &mut Evaluator<'_>,
-) -> Result<(Vec<Output>, Vec<String>)> {
-    let (mut outputs, mut skipped) = (Vec::new(), Vec::new());
+    skips_unsupported: bool,
+) -> Result<Vec<Output>> {
+    let mut outputs = Vec::new();
     let mut export_names = BTreeSet::new();
     for (name, definition) in &template.outputs {
-        if !evaluator.includes(definition.condition.as_deref()) {
+        let Some(output) = output(name, definition, evaluator).at_entry("Outputs", name)? else {
             continue;
+        };
+        if let Some(needed) = output.missing_value().filter(|_| !skips_unsupported) {
+            return Err(missing::error_for(needed)).at_entry("Outputs", name);
         }
-        match output(name, definition, evaluator).at_entry("Outputs", name) {
-            Ok(Output { export_name: Some(export), .. }) if export_names.contains(&export) => {
-                return Err(invalid("Another output has this export.")).at_entry("Outputs", name);
-            }
-            Ok(output) => {
-                export_names.extend(output.export_name.clone());
-                outputs.push(output);
-            }
-            Err(TemplateError { problem: Problem::NeedsSkipped(_), .. }) => {
-                skipped.push(name.clone());
-            }
-            Err(error) => return Err(error),
+        let export = output.export_name.clone().filter(|export| !missing::is_in(export));
+        if export.is_some_and(|export| !export_names.insert(export)) {
+            return Err(invalid("Another output has this export.")).at_entry("Outputs", name);
         }
+        outputs.push(output);
     }
-    Ok((outputs, skipped))
+    Ok(outputs)
 }
 
 /// Returns the capability that a template needs, and the resource types that need it.
@@ -141,17 +166,10 @@ pub(crate) fn needed_capability(template: &Template) -> Option<(&'static str, BT
     (!types.is_empty()).then_some((capability, types))
 }
 
-/// What a template asks for with one resource.
-enum Wanted {
-    Properties(Properties),
-    /// Holds the reason, for the resource's event.
-    Skipped(String),
-}
-
 struct Planner<'a> {
     template: &'a Template,
     stack: &'a Stack,
-    tags: &'a Tags,
+    reading: Reading<'a>,
     evaluator: Evaluator<'a>,
     resources: BTreeMap<String, Planned>,
     changes: Vec<ResourceChange>,
@@ -160,7 +178,7 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn plan_resource(&mut self, logical_id: &str) -> Result<()> {
         let definition = &self.template.resources[logical_id];
-        if !self.evaluator.includes(definition.condition.as_deref()) {
+        if self.evaluator.includes(definition.condition.as_deref()) == Ok(false) {
             return Ok(());
         }
         let mut awaited = definition.depends_on().iter().filter_map(Value::as_str);
@@ -171,10 +189,11 @@ impl Planner<'_> {
         if existing.is_some_and(|existing| existing.type_name != definition.type_name) {
             return Err(invalid("Update of resource type is not permitted.")).at("Type");
         }
-        let (properties, skipped) = match self.wanted(definition, existing)? {
-            Wanted::Properties(properties) => (Some(properties), None),
-            Wanted::Skipped(reason) => (None, Some(reason)),
-        };
+        let (properties, skipped) =
+            match self.reading.wanted(definition, existing, &mut self.evaluator)? {
+                Wanted::Properties { properties, .. } => (Some(properties), None),
+                Wanted::Skipped(reason) => (None, Some(reason)),
+            };
         let mut policy = |expression: &Option<Value>| {
             self.policy(expression.as_ref().filter(|_| skipped.is_none()))
         };
@@ -190,44 +209,6 @@ impl Planner<'_> {
         self.resources.insert(logical_id.to_owned(), planned);
         self.compare(logical_id, definition, properties);
         Ok(())
-    }
-
-    fn wanted(&mut self, definition: &Definition, existing: Option<&Resource>) -> Result<Wanted> {
-        let Some(kind) = ResourceType::find(&definition.type_name) else {
-            return Ok(Wanted::Skipped(
-                "Skipped: Meridian doesn't support this resource type.".to_owned(),
-            ));
-        };
-        if definition.creation_policy.is_some() || definition.update_policy.is_some() {
-            return Err(invalid("CreationPolicy and UpdatePolicy aren't supported."));
-        }
-        match properties(kind, definition, self.tags, &mut self.evaluator) {
-            Ok(properties) => Ok(Wanted::Properties(properties)),
-            Err(TemplateError { problem: Problem::NeedsSkipped(other), .. })
-                if self.is_dispensable(definition, existing) =>
-            {
-                Ok(Wanted::Skipped(format!(
-                    "Skipped: it needs a value of {other}, which is skipped."
-                )))
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Returns whether a stack is still a fair test without this resource. The keys are the point of
-    /// the deployment, a missing Deny grants access, and a resource that exists would be deleted.
-    fn is_dispensable(&mut self, definition: &Definition, existing: Option<&Resource>) -> bool {
-        let has_policies = ["AWS::IAM::", "AWS::SNS::Topic"]
-            .iter()
-            .any(|prefix| definition.type_name.starts_with(prefix));
-        let denies_nothing = |properties: &Value| {
-            let known = self.evaluator.evaluate(properties, SkippedValues::Unknown);
-            known.is_ok_and(|known| !may_deny(&known))
-        };
-        !definition.type_name.starts_with("AWS::KMS::")
-            && definition.type_name != "AWS::IAM::UserToGroupAddition"
-            && existing.is_none_or(|resource| resource.resource_type().is_none())
-            && definition.properties.as_ref().filter(|_| has_policies).is_none_or(denies_nothing)
     }
 
     fn policy(&mut self, expression: Option<&Value>) -> Result<DeletionPolicy> {
@@ -276,8 +257,10 @@ impl Planner<'_> {
 }
 
 fn require_supported(template: &Template, evaluator: &Evaluator<'_>, may_skip: bool) -> Result<()> {
-    let included =
-        template.resources.values().filter(|it| evaluator.includes(it.condition.as_deref()));
+    let included = template
+        .resources
+        .values()
+        .filter(|it| evaluator.includes(it.condition.as_deref()) != Ok(false));
     let types = included.map(|definition| definition.type_name.as_str());
     let others: BTreeSet<_> = types.filter(|name| ResourceType::find(name).is_none()).collect();
     let misspelled: Vec<_> =
@@ -292,26 +275,7 @@ fn require_supported(template: &Template, evaluator: &Evaluator<'_>, may_skip: b
         return Ok(());
     }
     let others = Vec::from_iter(others).join(", ");
-    Err(invalid(format!("Unrecognized resource types: [{others}]. {SKIP_ADVICE}")))
-}
-
-/// Returns whether evaluated properties have a policy that may contain a Deny statement.
-fn may_deny(properties: &Value) -> bool {
-    let Value::Object(fields) = properties else { return true };
-    fields.iter().any(|(name, value)| match name.as_str() {
-        "PolicyDocument" | "AssumeRolePolicyDocument" => !only_allows(value),
-        "Policies" => value.as_array().is_none_or(|policies| policies.iter().any(may_deny)),
-        _ => false,
-    })
-}
-
-fn only_allows(policy: &Value) -> bool {
-    let parsed = policy.as_str().and_then(|text| serde_json::from_str(text).ok());
-    let allows = |statement: &Value| statement["Effect"] == "Allow";
-    match &parsed.as_ref().unwrap_or(policy)["Statement"] {
-        Value::Array(statements) => statements.iter().all(allows),
-        statement => allows(statement),
-    }
+    Err(unsupported(format!("Unrecognized resource types: [{others}].")))
 }
 
 fn property_changes(
@@ -342,28 +306,23 @@ fn change_of(
     }
 }
 
+/// Returns `None` if the output's condition is false.
 fn output(
     name: &str,
     definition: &OutputDefinition,
     evaluator: &mut Evaluator<'_>,
-) -> Result<Output> {
-    let export_name = definition.export.as_ref().map(|export| evaluator.text(&export.name));
-    Ok(Output {
+) -> Result<Option<Output>> {
+    let (value, export) = match evaluator.includes(definition.condition.as_deref()) {
+        Ok(false) => return Ok(None),
+        Ok(true) => (evaluator.text(&definition.value).at("Value")?, definition.export.as_ref()),
+        Err(_) => (missing::value_of(definition.condition.as_deref().unwrap_or_default()), None),
+    };
+    Ok(Some(Output {
         name: name.to_owned(),
         description: definition.description.clone(),
-        export_name: export_name.transpose().at("Export")?,
-        value: evaluator.text(&definition.value).at("Value")?,
-    })
-}
-
-fn notice(resources: &BTreeMap<String, Planned>, skipped_outputs: &[String]) -> Option<String> {
-    let skipped = resources.iter().filter(|(_, planned)| planned.skipped.is_some());
-    let skipped: Vec<&str> = skipped.map(|(logical_id, _)| logical_id.as_str()).collect();
-    let mut notice = format!("Skipped resources: [{}].", skipped.join(", "));
-    if !skipped_outputs.is_empty() {
-        notice = format!("{notice} Skipped outputs: [{}].", skipped_outputs.join(", "));
-    }
-    (!skipped.is_empty()).then_some(notice)
+        export_name: export.map(|export| evaluator.text(&export.name)).transpose().at("Export")?,
+        value,
+    }))
 }
 
 #[cfg(test)]
@@ -471,15 +430,42 @@ Resources:
             with_image("{Type: Custom::A, Version: '1.0', Properties: {A: !Ref I}}"),
             Ok(())
         );
-        let error = with_image("{Type: AWS::KMS::Key, Properties: {Description: !Ref I}}");
+        let error = with_image("{Type: AWS::KMS::Key, Properties: {KeySpec: !Ref I}}");
         assert!(error.unwrap_err().contains("needs a value of I"));
     }
 
     #[test]
-    fn a_key_never_gets_a_made_up_value() {
-        let policy = "KeyPolicy: {Statement: [{Effect: Allow, Resource: !GetAtt B.Arn}]}";
-        let error =
-            check(&format!("{BUCKET}, K: {{Type: AWS::KMS::Key, Properties: {{{policy}}}}}"), true);
-        assert!(error.unwrap_err().contains("needs a value of B, which is skipped"));
+    fn the_flag_is_named_exactly_where_it_helps() {
+        for resource in [
+            "SNS::Subscription, Properties: {TopicArn: a, Protocol: email, Endpoint: b}",
+            "SNS::Topic, Properties: {Subscription: [{Protocol: email, Endpoint: b}]}",
+            "Events::Rule, Properties: {ScheduleExpression: rate(1 day)}",
+            "Logs::LogGroup, Properties: {LogGroupName: '{{resolve:ssm:/app/table}}'}",
+            "KMS::Key, Properties: {Tags: [{Key: a, Value: '{{resolve:secretsmanager:b}}'}]}",
+        ] {
+            let resources = format!("R: {{Type: AWS::{resource}}}");
+            assert!(check(&resources, false).unwrap_err().ends_with(ADVICE), "{resource}");
+            assert_eq!(check(&resources, true), Ok(()), "{resource}");
+        }
+        let key = "K: {Type: AWS::KMS::Key, Properties: {KeySpec: !Ref B}}";
+        let error = check(&format!("{BUCKET}, {key}"), false).unwrap_err();
+        assert!(error.ends_with("A key is never skipped."), "{error}");
+    }
+
+    #[test]
+    fn a_deny_is_skipped_only_together_with_all_that_it_applies_to() {
+        let with_topics = |topics: &str| {
+            let document = "{Statement: {Effect: Deny, Action: '*', Resource: !Ref T}}";
+            let resources = format!(
+                "{BUCKET}, T: {{Type: AWS::SNS::Topic, Properties: {{TopicName: !Ref B}}}},
+                 P: {{Type: AWS::SNS::TopicPolicy,
+                      Properties: {{Topics: {topics}, PolicyDocument: {document}}}}}"
+            );
+            check(&resources, true)
+        };
+        assert_eq!(with_topics("[!Ref T]"), Ok(()));
+        for topics in ["[!Ref T, other]", "['{{resolve:ssm:/topic}}']"] {
+            assert!(with_topics(topics).unwrap_err().ends_with("could drop a Deny."), "{topics}");
+        }
     }
 }

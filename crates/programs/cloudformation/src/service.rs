@@ -20,7 +20,7 @@ use crate::stacks::store::{Opened, Store, StoreError};
 pub struct Settings {
     /// The directory for the stacks. It is created if it is missing.
     pub directory: PathBuf,
-    /// True if resources of unsupported types are skipped instead of refused.
+    /// True if the parts of a template that Meridian doesn't have are skipped instead of refused.
     pub skips_unsupported: bool,
 }
 

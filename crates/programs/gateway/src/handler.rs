@@ -34,6 +34,8 @@ pub struct Settings<N> {
     pub regions: Regions<N>,
     /// The faults, in a cluster for tests.
     pub control: Option<Arc<Control<N>>>,
+    /// True if CloudFormation runs in front of it.
+    pub serves_stacks: bool,
     /// The limits for clients.
     pub limits: Limits,
     /// The content of `/metrics`.
@@ -109,7 +111,7 @@ impl<N: Node> Gateway<N> {
             "/readyz/home" => Some(self.readiness_page(Readiness::of_home)),
             "/metrics" => Some(health::metrics(&self.settings.metrics, Reader::Public)),
             upstream::HEALTH_PATH if self.settings.control.is_some() => {
-                Some(upstream::health::page(&[]))
+                Some(upstream::health::page(&[], self.settings.serves_stacks))
             }
             _ => None,
         }

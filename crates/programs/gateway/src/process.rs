@@ -249,6 +249,7 @@ async fn serve(
     let gateway = Arc::new(Gateway::new(Settings {
         regions: regions.clone(),
         control: control.clone(),
+        serves_stacks: arguments.stacks_dir.is_some(),
         limits: arguments.limits(),
         metrics: metrics.clone(),
     }));

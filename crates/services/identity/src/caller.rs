@@ -8,6 +8,7 @@ use meridian_model::{AccountId, Partition, PolicyArn, Timestamp};
 use meridian_policy::StoredPolicy;
 use serde::{Deserialize, Serialize};
 
+use crate::delegation;
 use crate::web_identity::WebIdentity;
 
 /// A verified principal. It is sent to the leader with a forwarded request.
@@ -171,6 +172,16 @@ impl Caller {
                 self.user_id().unwrap_or_default()
             }
             _ => self.principal_id.split(':').next().unwrap_or_default(),
+        }
+    }
+
+    /// Returns the service that has sent the request, for itself or on behalf of the principal.
+    #[must_use]
+    pub fn invoked_by(&self) -> Option<&str> {
+        match (&self.service_call, &self.console) {
+            (Some(call), _) => Some(&call.service),
+            (None, Some(session)) if session.is_for_stack => Some(delegation::PRINCIPAL),
+            (None, Some(_) | None) => None,
         }
     }
 

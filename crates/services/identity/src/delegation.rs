@@ -27,6 +27,11 @@ pub const CREATION_TOKEN: HeaderName = HeaderName::from_static("x-amz-meridian-c
 /// The services whose requests a node can be asked about. The CDK uploads its templates to S3.
 pub const SERVICES: [&str; 2] = ["cloudformation", "s3"];
 
+/// The service principal of CloudFormation.
+pub const PRINCIPAL: &str = "cloudformation.amazonaws.com";
+/// The name of the sessions that CloudFormation opens for roles.
+pub const SESSION_NAME: &str = "AWSCloudFormation";
+
 /// A question about a signed request.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Question {
@@ -34,10 +39,12 @@ pub enum Question {
     Identify,
     /// Asks the node to authorize and record the request.
     Authorize(Box<Action>),
+    /// Like [`Self::Authorize`], which follows later. Nothing is recorded.
+    Try(Box<Action>),
 }
 
 /// The meaning of a request, for policies and for the audit trail.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Action {
     /// The name of the operation.
     pub operation: String,
@@ -57,6 +64,17 @@ pub struct Action {
     pub is_read_only: bool,
     /// True if the operation goes on to make requests with the caller's permissions.
     pub needs_session: bool,
+    /// The role whose permissions the operation uses instead.
+    pub role: Option<ServiceRole>,
+}
+
+/// A role that the caller passes to CloudFormation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ServiceRole {
+    /// Its ARN.
+    pub arn: String,
+    /// True if the caller's own permissions apply in case the role doesn't exist.
+    pub may_be_absent: bool,
 }
 
 /// A node's answer to a [`Question`].
@@ -68,7 +86,7 @@ pub struct Grant {
     pub session: Option<StackSession>,
 }
 
-/// Credentials that have exactly the caller's permissions. They can't be printed.
+/// Credentials that have exactly the permissions of the caller or its role. They can't be printed.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct StackSession {
     /// The access key ID.

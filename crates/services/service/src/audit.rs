@@ -122,7 +122,7 @@ impl NodeContext {
 }
 
 pub(crate) fn identity(caller: &Caller) -> UserIdentity<'_> {
-    let invoked_by = caller.service_call.as_ref().map(|call| call.service.as_str());
+    let invoked_by = caller.invoked_by();
     let (kind, user_name) = match &caller.kind {
         CallerKind::Root => (IdentityType::Root, None),
         CallerKind::IamUser { user_name } => (IdentityType::IamUser, Some(user_name.as_str())),

@@ -13,7 +13,7 @@ use crate::error::{ApiError, Result, validation};
 use crate::stacks::deployment::{ChangeSet, Execution};
 use crate::stacks::status::Status;
 use crate::stacks::{Change, Operation, Stack};
-use crate::template::Template;
+use crate::template::source::Source;
 
 const CHANGE_SETS_MAX: usize = 20;
 /// The limit of AWS.
@@ -47,7 +47,8 @@ pub(super) fn create(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
         (Some(stack), false) => require_updatable(stack).map(|()| stack)?,
         (None, false) => return Err(validation(format!("Stack [{stack_name}] does not exist"))),
     };
-    input.only("ImportExistingResources", "false")?;
+    // `cdk bootstrap` always sets this. Nothing is imported, so a name that is taken still fails.
+    input.flag("ImportExistingResources")?;
     input.flag("IncludeNestedStacks")?; // there are no nested stacks to include
     let (plan, has_changes) = context.read_plan(stack, input)?;
     let change_set = ChangeSet {
@@ -107,11 +108,11 @@ pub(super) fn execute(context: &Context<'_>, input: &mut Input) -> Result<Reply>
     if stack.status != Status::ReviewInProgress {
         require_updatable(stack)?;
     }
-    // The exports of other stacks may have changed since the change set was created.
-    let proposal = change_set.proposal.clone();
-    let plan = context.plan(stack, &Template::parse(&proposal.body)?, proposal)?;
+    // The outputs of other stacks may have changed since the change set was created.
+    let proposal = &change_set.proposal;
+    let plan = context.plan(stack, &Source::parse(&proposal.body)?, proposal)?;
     if plan.changes != change_set.changes {
-        let message = "An imported value has changed since the change set was created.";
+        let message = "A value from another stack has changed since the change set was created.";
         return Err(ApiError::bad_request("InvalidChangeSetStatus", message));
     }
     let operation = Operation { change_set_id: Some(change_set.id.clone()), ..operation };
@@ -160,7 +161,7 @@ pub(super) fn find<'a>(
         let message = "StackName must be specified if ChangeSetName is not specified as an ARN.";
         return Err(validation(message));
     }
-    let is_named = |it: &&ChangeSet| it.id == name || it.name == name;
+    let is_named = |change_set: &&ChangeSet| change_set.is_named(&name);
     stack.and_then(|stack| Some((stack, stack.change_sets.iter().find(is_named)?))).ok_or_else(
         || {
             let message = format!("ChangeSet [{name}] does not exist");

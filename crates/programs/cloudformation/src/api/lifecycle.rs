@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::input::Input;
+use super::proposals::read_role;
 use super::{Context, Reply};
 use crate::error::{ApiError, Result, validation};
 use crate::stacks::deployment::Deployment;
@@ -65,7 +66,7 @@ pub(super) fn update(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
 pub(super) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = input.required("StackName")?;
     input.only("DeletionMode", "STANDARD")?;
-    context.read_common_settings(input)?;
+    read_role(input)?;
     let skipped = BTreeSet::from_iter(input.list("RetainResources"));
     let operation = Operation { skipped, ..read_operation(context, input)? };
     let is_gone =
@@ -105,7 +106,7 @@ pub(super) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
 
 pub(super) fn roll_back(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let stack = context.stack(input)?;
-    context.read_common_settings(input)?;
+    read_role(input)?;
     let operation = read_deployment_settings(context, input, None)?;
     let changes = match stack.status {
         _ if is_retry(stack, &operation) => return Ok(repeat(stack, input)),
@@ -122,7 +123,7 @@ pub(super) fn roll_back(context: &Context<'_>, input: &mut Input) -> Result<Repl
 
 pub(super) fn continue_rollback(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let stack = context.stack(input)?;
-    context.read_common_settings(input)?;
+    read_role(input)?;
     let operation = Operation {
         skipped: BTreeSet::from_iter(input.list("ResourcesToSkip")),
         retains_except_on_create: stack.operation.retains_except_on_create,

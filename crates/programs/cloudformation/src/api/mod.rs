@@ -6,6 +6,7 @@
 mod change_sets;
 mod input;
 mod lifecycle;
+mod other_stacks;
 mod proposals;
 mod reads;
 mod views;
@@ -15,13 +16,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use meridian_identity::delegation::Action;
+use meridian_identity::delegation::{Action, ServiceRole};
 use meridian_model::{AccountId, Clock as _, Region, Timestamp};
 use meridian_server::answer::Answer;
 use meridian_system::SystemClock;
 use serde_json::Value;
 
 use self::input::{Input, check_name};
+use self::other_stacks::Reads;
 use crate::authorization::Incoming;
 use crate::bootstrap::ObjectName;
 use crate::engine;
@@ -37,6 +39,9 @@ const STACKS_MAX: usize = 200;
 /// How long a response waits for the operation that it has started. The AWS CLI looks at a stack
 /// at once and then only every 30 seconds, so small stacks should be done by the first look.
 const HEAD_START: Duration = Duration::from_secs(3);
+
+/// The limit of AWS.
+const ARN_LENGTH_MAX: usize = 2_048;
 
 type Decide = fn(&Context<'_>, &mut Input) -> Result<Reply>;
 
@@ -77,6 +82,7 @@ struct Context<'a> {
     region: &'a Region,
     operation: &'static str,
     now: Timestamp,
+    reads: &'a Reads,
 }
 
 /// The response to a request, and the changes that make it true.
@@ -131,14 +137,27 @@ async fn execute(shared: Arc<Shared>, incoming: &Incoming) -> Result<Answer> {
     let own = Arc::clone(&shared);
     let deciding = shared.blocking(move || {
         let now = SystemClock.now();
-        let context =
-            Context { shared: &own, stacks: &stacks, account, region: &region, operation, now };
+        let reads = Reads::default();
+        let context = Context {
+            shared: &own,
+            stacks: &stacks,
+            account,
+            region: &region,
+            operation,
+            now,
+            reads: &reads,
+        };
         let (action, reply) = context.decide(decide, input);
         // A reply that changes a stack stays valid only as long as the lock is held.
         let has_changes = reply.as_ref().is_ok_and(|reply| reply.changes.is_some());
-        (action, reply, has_changes.then_some(stacks))
+        (action, reply, reads, has_changes.then_some(stacks))
     });
-    let (action, reply, stacks) = deciding.await;
+    let (mut action, mut reply, reads, stacks) = deciding.await;
+    if let Err(refusal) = reads.check(&shared, incoming, &action).await {
+        reply = Err(refusal);
+    }
+    action.error = reply.as_ref().err().map(|it| (it.code.to_owned(), it.message.clone()));
+    action.needs_session = reply.as_ref().is_ok_and(Reply::begins_operation);
     let session = incoming.authorize(action).await?;
     let Reply { result, changes } = reply?;
     if let Some(((place, mut changes), mut stacks)) = changes.zip(stacks) {
@@ -158,8 +177,6 @@ impl Context<'_> {
     fn decide(&self, decide: Decide, mut input: Input) -> (Action, Result<Reply>) {
         let mut action = self.action(&input);
         let reply = decide(self, &mut input).and_then(|reply| input.finish().map(|()| reply));
-        action.error = reply.as_ref().err().map(|it| (it.code.to_owned(), it.message.clone()));
-        action.needs_session = reply.as_ref().is_ok_and(Reply::begins_operation);
         if let Some(tags) = reply.as_ref().ok().and_then(Reply::proposed_tags) {
             let removed = action.resource_tags.keys().filter(|key| !tags.contains_key(*key));
             action.removed_tag_keys = removed.cloned().collect();
@@ -187,15 +204,40 @@ impl Context<'_> {
         let deployment = stack.and_then(|stack| stack.deployment.as_ref());
         let resource_tags: Tags = deployment.map(|it| it.proposal.tags.clone()).unwrap_or_default();
         let request_tags = input.clone().tags().ok().flatten();
+        let is_read_only = READS.iter().any(|(name, _)| *name == self.operation);
         Action {
             operation: self.operation.to_owned(),
             permissions,
             resource_tags,
             request_tags: request_tags.unwrap_or_default(),
             parameters: recorded.collect(),
-            is_read_only: READS.iter().any(|(name, _)| *name == self.operation),
+            is_read_only,
+            role: if is_read_only { None } else { self.service_role(stack, input) },
             ..Action::default()
         }
+    }
+
+    /// Returns the role as which a request makes its stack act. A stack keeps its role until a
+    /// deployment names another.
+    fn service_role(&self, stack: Option<&Stack>, input: &Input) -> Option<ServiceRole> {
+        let arn = match self.operation {
+            "DeleteChangeSet" | "UpdateTerminationProtection" => return None,
+            "ExecuteChangeSet" => {
+                let name = input.peek("ChangeSetName")?;
+                let mut change_sets = stack?.change_sets.iter();
+                change_sets.find(|set| set.is_named(name))?.proposal.role_arn.as_deref()?
+            }
+            _ => match input.peek("RoleARN") {
+                Some(arn) => arn,
+                None => stack?.deployment.as_ref()?.proposal.role_arn.as_deref()?,
+            },
+        };
+        // The CDK names this role even in an account that was never bootstrapped.
+        let (account, region) = (self.account, self.region);
+        let is_of_cdk = arn
+            .starts_with(&format!("arn:{}:iam::{account}:role/cdk-", region.aws_partition()))
+            && arn.ends_with(&format!("-cfn-exec-role-{account}-{region}"));
+        Some(ServiceRole { arn: format!("{arn:.ARN_LENGTH_MAX$}"), may_be_absent: is_of_cdk })
     }
 
     /// Returns the stack that a request is about. Operations use no other, because this is the one

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::Context;
+use meridian_system::text_file;
+
 use super::input::Input;
+use super::{ARN_LENGTH_MAX, Context};
 use crate::bootstrap::ObjectName;
 use crate::error::{ApiError, Result, validation};
-use crate::plan::{Plan, Target, needed_capability, plan};
+use crate::plan::{Plan, Target, plan};
 use crate::stacks::Stack;
 use crate::stacks::deployment::Proposal;
-use crate::template::Template;
-use crate::template::parameters::{bind, redact};
+use crate::template::parameters::bind;
+use crate::template::source::Source;
 
 /// The limit of AWS.
 const BODY_BYTES_MAX: usize = 51_200;
@@ -34,8 +36,9 @@ impl Context<'_> {
                         "TemplateURL must name an object in your account's CDK asset bucket.",
                     )
                 })?;
-                let text = String::from_utf8(content.into());
-                text.map(Some).map_err(|_| validation("The template isn't UTF-8."))
+                let text = text_file::decode(&content);
+                text.map(Some)
+                    .map_err(|error| validation(format!("The template can't be read: {error}.")))
             }
         }
     }
@@ -50,9 +53,9 @@ impl Context<'_> {
             (None, Some(former)) if uses_former => former.body.clone(),
             _ => return Err(validation("Specify either a template or UsePreviousTemplate.")),
         };
-        let template = Template::parse(&body)?;
+        let source = Source::parse(&body)?;
         let values = read_parameters(input, former)?;
-        let mut arguments = bind(&template.parameters, &values, self.shared.skips_unsupported)?;
+        let mut arguments = bind(&source.parameters, &values)?;
         // Otherwise a change set with UsePreviousValue would show a secret.
         for (name, old) in former.iter().flat_map(|former| &former.arguments) {
             if let Some(new) = arguments.get_mut(name).filter(|new| new.value == old.value) {
@@ -63,53 +66,39 @@ impl Context<'_> {
             body,
             arguments,
             tags: input.tags()?.or_else(|| Some(former?.tags.clone())).unwrap_or_default(),
-            capabilities: read_capabilities(input, &template)?,
+            capabilities: read_capabilities(input)?,
+            role_arn: read_role(input)?.or_else(|| former?.role_arn.clone()),
         };
-        self.read_common_settings(input)?;
         input.empty_list("NotificationARNs");
         input.empty_list("RollbackConfiguration.RollbackTriggers");
-        let is_same = former.is_some_and(|former| {
+        let plan = self.plan(stack, &source, &proposal)?;
+        require_capability(plan.capability, &proposal.capabilities)?;
+        let is_same = stack.deployment.as_ref().is_some_and(|deployed| {
+            let former = &deployed.proposal;
             (&former.arguments, &former.tags) == (&proposal.arguments, &proposal.tags)
-                && Template::parse(&former.body).is_ok_and(|former| former == template)
+                && deployed.stack_outputs == plan.deployment.stack_outputs
+                && Source::parse(&former.body).is_ok_and(|former| former == source)
         });
-        let plan = self.plan(stack, &template, proposal)?;
         let has_changes = !is_same || !plan.changes.is_empty();
         Ok((plan, has_changes))
     }
 
-    pub(super) fn plan(
-        &self,
-        stack: &Stack,
-        template: &Template,
-        proposal: Proposal,
-    ) -> Result<Plan> {
-        let exports = &self.stacks.exports_for(&stack.place);
-        let target = Target { stack, exports, skips_unsupported: self.shared.skips_unsupported };
-        let arguments = proposal.arguments.clone();
-        plan(template, proposal, target)
-            .map_err(|it| validation(redact(&arguments, &it.to_string())))
+    pub(super) fn plan(&self, stack: &Stack, source: &Source, proposal: &Proposal) -> Result<Plan> {
+        let target = Target {
+            stack,
+            exports: &self.stacks.exports_for(&stack.place),
+            find_output: &|name| self.reads.find(&self.shared.store.published, name),
+            skips_unsupported: self.shared.skips_unsupported,
+        };
+        plan(source, proposal, target).map_err(validation)
     }
+}
 
-    /// Takes the settings that the CDK sends with every operation.
-    ///
-    /// It names the execution role of a bootstrap stack that doesn't exist here. The stack acts as
-    /// the caller instead, which can't give the caller any permission. Other roles are refused.
-    pub(super) fn read_common_settings(&self, input: &mut Input) -> Result<()> {
-        input.only("DeploymentConfig.Mode", "STANDARD")?;
-        let (account, partition) = (self.account, self.region.aws_partition());
-        let start = format!("arn:{partition}:iam::{account}:role/cdk-");
-        let end = format!("-cfn-exec-role-{account}-{}", self.region);
-        if input
-            .text("RoleARN")
-            .is_some_and(|arn| !(arn.starts_with(&start) && arn.ends_with(&end)))
-        {
-            return Err(validation(
-                "Meridian doesn't support RoleARN: a stack acts with its caller's permissions. \
-                 Assume the role, and then call CloudFormation.",
-            ));
-        }
-        Ok(())
-    }
+/// Takes the settings that the CDK sends with every operation, and returns `RoleARN`. A node checks
+/// that role when it authorizes the request.
+pub(super) fn read_role(input: &mut Input) -> Result<Option<String>> {
+    input.only("DeploymentConfig.Mode", "STANDARD")?;
+    input.limited("RoleARN", ARN_LENGTH_MAX)
 }
 
 fn read_parameters(
@@ -139,20 +128,21 @@ fn read_parameters(
         .collect()
 }
 
-fn read_capabilities(input: &mut Input, template: &Template) -> Result<Vec<String>> {
+fn read_capabilities(input: &mut Input) -> Result<Vec<String>> {
     let mut given = input.list("Capabilities");
     given.sort();
     given.dedup();
     if let Some(unknown) = given.iter().find(|it| !CAPABILITIES.contains(&it.as_str())) {
         return Err(validation(format!("There is no capability {unknown}.")));
     }
-    match needed_capability(template) {
-        Some((needed, _))
-            if given.iter().all(|it| it != needed && it != "CAPABILITY_NAMED_IAM") =>
-        {
-            let message = format!("Requires capabilities : [{needed}]");
-            Err(ApiError::bad_request("InsufficientCapabilitiesException", message))
-        }
-        _ => Ok(given),
+    Ok(given)
+}
+
+fn require_capability(needed: Option<&str>, given: &[String]) -> Result<()> {
+    let Some(needed) = needed else { return Ok(()) };
+    if given.iter().any(|name| name == needed || name == "CAPABILITY_NAMED_IAM") {
+        return Ok(());
     }
+    let message = format!("Requires capabilities : [{needed}]");
+    Err(ApiError::bad_request("InsufficientCapabilitiesException", message))
 }

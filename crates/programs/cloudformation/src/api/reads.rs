@@ -9,7 +9,8 @@ use super::{Context, Reply, change_sets, views};
 use crate::error::{Result, validation};
 use crate::stacks::Stack;
 use crate::stacks::resource::Resource;
-use crate::template::Template;
+use crate::template::missing;
+use crate::template::source::Source;
 
 const EVENTS_PER_PAGE: usize = 100;
 
@@ -71,7 +72,9 @@ pub(super) fn list_exports(context: &Context<'_>, _: &mut Input) -> Result<Reply
     for stack in context.stacks.live() {
         let id = &stack.place.stack_id;
         let export = |(name, value)| json!({"ExportingStackId": id, "Name": name, "Value": value});
-        exports.extend(stack.exports().map(export));
+        let shown =
+            stack.exports().filter(|(name, value)| !missing::is_in(name) && !missing::is_in(value));
+        exports.extend(shown.map(export));
     }
     Ok(json!({"Exports": exports}).into())
 }
@@ -92,7 +95,7 @@ pub(super) fn get_policy(context: &Context<'_>, input: &mut Input) -> Result<Rep
 }
 
 pub(super) fn get_template(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
-    // Without transforms, both stages are the same.
+    // Both stages have the template as it was sent.
     input.choice("TemplateStage", &[("Original", ()), ("Processed", ())])?;
     let body = match input.peek("ChangeSetName") {
         Some(_) => &change_sets::find(context, input)?.1.proposal.body,
@@ -102,17 +105,17 @@ pub(super) fn get_template(context: &Context<'_>, input: &mut Input) -> Result<R
 }
 
 pub(super) fn summarize_template(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
-    let template = match context.template_body(input)? {
-        Some(body) => Template::parse(&body)?,
-        None => Template::parse(stored_body(context.stack(input)?))?,
+    let source = match context.template_body(input)? {
+        Some(body) => Source::parse(&body)?,
+        None => Source::parse(stored_body(context.stack(input)?))?,
     };
-    Ok(views::template(&template).into())
+    Ok(views::template(&source)?.into())
 }
 
 pub(super) fn validate_template(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let body = context.template_body(input)?;
     let body = body.ok_or_else(|| validation("Specify either TemplateBody or TemplateURL."))?;
-    Ok(views::template(&Template::parse(&body)?).into())
+    Ok(views::template(&Source::parse(&body)?)?.into())
 }
 
 /// Returns the deployed template. A stack that has only change sets has none.

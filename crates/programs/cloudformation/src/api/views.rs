@@ -15,8 +15,9 @@ use crate::stacks::deployment::{
 use crate::stacks::resource::Resource;
 use crate::stacks::status::Status;
 use crate::stacks::{Event, OnFailure, Stack};
-use crate::template::Template;
+use crate::template::error::Result;
 use crate::template::parameters::HIDDEN;
+use crate::template::source::{LANGUAGE_EXTENSIONS, Source};
 
 /// The AWS CLI and the CDK recognize an empty change set by this text.
 const NO_CHANGES: &str = "The submitted information didn't contain changes. Submit different \
@@ -30,13 +31,15 @@ pub(super) fn stack_summary(stack: &Stack) -> Value {
 pub(super) fn stack(stack: &Stack) -> Value {
     let deployment = stack.deployment.as_ref();
     let is_deleted = stack.status == Status::DeleteComplete;
+    let shown_outputs = stack.outputs.iter().filter(|output| output.missing_value().is_none());
     let details = json!({
         "ChangeSetId": stack.operation.change_set_id,
         "Description": deployment.and_then(|it| it.description.as_ref()),
         "DisableRollback": stack.operation.on_failure == OnFailure::DoNothing,
         "EnableTerminationProtection": (!is_deleted).then_some(stack.is_protected),
         "NotificationARNs": [],
-        "Outputs": unless_empty(stack.outputs.iter().map(output)),
+        "Outputs": unless_empty(shown_outputs.map(output)),
+        "RoleARN": deployment.and_then(|it| it.proposal.role_arn.as_ref()),
         "RollbackConfiguration": {},
         "Tags": [],
     });
@@ -98,7 +101,8 @@ pub(super) fn change_set(stack: &Stack, change_set: &ChangeSet) -> Value {
     merged(merged(change_set_summary(stack, change_set), details), proposal(&change_set.proposal))
 }
 
-pub(super) fn template(template: &Template) -> Value {
+pub(super) fn template(source: &Source) -> Result<Value> {
+    let template = &source.outline()?;
     let parameters = template.parameters.iter().map(|(name, parameter)| {
         let default = parameter.default().map(|it| if parameter.is_hidden() { HIDDEN } else { it });
         json!({
@@ -115,15 +119,17 @@ pub(super) fn template(template: &Template) -> Value {
         format!("The following resource(s) require capabilities: [{types}]")
     });
     let types = template.resources.values().map(|definition| &definition.type_name);
-    json!({
+    let capability = capability.or(source.has_extensions.then_some("CAPABILITY_AUTO_EXPAND"));
+    Ok(json!({
         "Capabilities": capability.map(|capability| [capability]),
         "CapabilitiesReason": reason,
+        "DeclaredTransforms": source.has_extensions.then_some([LANGUAGE_EXTENSIONS]),
         "Description": template.description,
         "Metadata": template.metadata.as_ref().map(Value::to_string),
         "Parameters": parameters.collect::<Value>(),
         "ResourceTypes": types.collect::<std::collections::BTreeSet<_>>(),
         "Version": "2010-09-09",
-    })
+    }))
 }
 
 fn names(stack: &Stack) -> Value {

@@ -134,7 +134,11 @@ impl Run {
         }
     }
 
-    async fn remove(&self, kind: &ResourceType, resource: &mut Resource) -> Result<(), Failure> {
+    pub(super) async fn remove(
+        &self,
+        kind: &ResourceType,
+        resource: &mut Resource,
+    ) -> Result<(), Failure> {
         if resource.existence == Existence::Requested && !self.may_be_own(kind, resource).await? {
             return Ok(());
         }

@@ -7,14 +7,18 @@ use super::{Failure, Outcome, Run, after_failure, failed_to, put};
 use crate::plan;
 use crate::resources::ResourceType;
 use crate::resources::schema::Properties;
-use crate::stacks::deployment::{Deployment, Output, Proposal};
+use crate::skipping::{self, Omissions, Reading, Wanted};
+use crate::stacks::deployment::{Deployment, Output};
 use crate::stacks::resource::{Action, Existence, Resource, Undo};
 use crate::stacks::status::Status;
 use crate::stacks::store::{Stacks, StoreError};
 use crate::stacks::{Change, Stack};
 use crate::template::Template;
-use crate::template::error::{Locate as _, TemplateError};
-use crate::template::evaluator::{Evaluator, Place};
+use crate::template::error::{Locate as _, TemplateError, invalid};
+use crate::template::evaluator::{Evaluator, Inputs, Place};
+use crate::template::secrets::Secrets;
+use crate::template::source::Source;
+use crate::template::stack_outputs::OutputName;
 
 /// The reasons why a deployment stops early.
 enum Halt {
@@ -40,30 +44,48 @@ impl Run {
         let deployment = deployment.expect("a stack is deployed only with a deployment");
         let (place, on_failure) = (self.place.clone(), self.operation.on_failure);
         let fail = move |changes, reason| after_failure(status, on_failure, changes, reason);
-        let outputs = match self.deploy_resources(&deployment).await {
-            Ok(outputs) => outputs,
+        let secrets = deployment.secrets();
+        let (outputs, notice) = match self.deploy_resources(&deployment, &secrets).await {
+            Ok((outputs, omissions)) => (outputs, omissions.notice()),
             Err(Halt::Store(error)) => return Err(error),
             Err(Halt::Failed { changes, reason }) => {
+                let reason = secrets.redact(&reason);
                 return self.conclude(move |_| fail(changes, reason)).await;
             }
         };
-        let (next, notice) = match status {
-            Status::CreateInProgress => (Status::CreateComplete, deployment.notice),
+        let (next, reason) = match status {
+            Status::CreateInProgress => (Status::CreateComplete, notice.clone()),
             _ => (Status::UpdateCompleteCleanupInProgress, None),
         };
         let accept = move |stacks: &Stacks| match check_exports(stacks, &place, &outputs) {
-            Ok(()) => Outcome(vec![Change::Accept(outputs)], next, notice),
+            Ok(()) => Outcome(vec![Change::Notice(notice), Change::Accept(outputs)], next, reason),
             Err(reason) => fail(Vec::new(), reason),
         };
         self.conclude(accept).await
     }
 
-    /// Returns the outputs.
-    async fn deploy_resources(&self, deployment: &Deployment) -> Result<Vec<Output>, Halt> {
-        let Proposal { body, arguments, tags, .. } = &deployment.proposal;
-        let body = body.clone();
-        let template = self.shared.blocking(move || Template::parse(&body)).await?;
-        let mut evaluator = Evaluator::new(&template, arguments, &self.place, &deployment.imports)?;
+    /// Returns the outputs, and what has been left out.
+    async fn deploy_resources(
+        &self,
+        deployment: &Deployment,
+        secrets: &Secrets,
+    ) -> Result<(Vec<Output>, Omissions), Halt> {
+        let template = {
+            let (deployment, place) = (deployment.clone(), self.place.clone());
+            self.shared.blocking(move || expand(&deployment, &place)).await?
+        };
+        let inputs = Inputs {
+            arguments: &deployment.proposal.arguments,
+            place: &self.place,
+            exports: &deployment.imports,
+            find_output: &|name| stored_output(deployment, name),
+            secrets,
+        };
+        let mut evaluator = Evaluator::new(&template, inputs)?;
+        // Stacks of version 0.4.0 don't have the setting.
+        let skips_unsupported = deployment.skips_unsupported || deployment.notice.is_some();
+        let reading = Reading { stack_tags: &deployment.proposal.tags, skips_unsupported };
+        let mut omissions = Omissions::default();
         for logical_id in &template.resource_order {
             let Some(planned) = deployment.resources.get(logical_id) else { continue };
             if self.operation.deadline.is_some_and(|deadline| SystemClock.now() > deadline) {
@@ -71,24 +93,84 @@ impl Run {
                 return Err(Halt::Failed { changes: Vec::new(), reason });
             }
             let definition = &template.resources[logical_id];
-            let kind =
-                ResourceType::find(&definition.type_name).filter(|_| planned.skipped.is_none());
-            let wanted = kind.map(|kind| plan::properties(kind, definition, tags, &mut evaluator));
-            let wanted = wanted.transpose().at_entry("Resources", logical_id)?;
             let existing = self.read(|stack| stack.current(logical_id).cloned()).await;
-            let (mut resource, change) =
-                prepare(logical_id, &definition.type_name, existing, wanted);
-            let done = match (kind, change) {
-                (Some(kind), Some(properties)) => {
-                    self.modify(kind, &mut resource, properties).await
-                }
-                (Some(kind), None) => self.complete(kind, &mut resource).await,
-                (None, _) => self.skip(&mut resource, planned.skipped.as_deref()).await,
+            // The plan didn't know which resources a service would refuse, so it is made again.
+            let wanted = match &planned.skipped {
+                Some(reason) => Wanted::Skipped(reason.clone()),
+                None => reading
+                    .wanted(definition, existing.as_ref(), &mut evaluator)
+                    .at_entry("Resources", logical_id)?,
             };
-            done.map_err(|failure| halt(&resource, failure))?;
+            let (mut resource, change) =
+                prepare(logical_id, &definition.type_name, existing, &wanted);
+            let done = self.deploy_one(&mut resource, change, &wanted, reading, secrets).await;
+            done.map_err(|failure| halt(&resource, failure, secrets))?;
+            match wanted {
+                Wanted::Properties { omitted, .. } if resource.existence != Existence::Skipped => {
+                    omissions
+                        .parts
+                        .extend(omitted.iter().map(|path| format!("{logical_id}/{path}")));
+                }
+                Wanted::Properties { .. } | Wanted::Skipped(_) => {
+                    omissions.resources.push(logical_id.clone());
+                }
+            }
             evaluator.define(logical_id, resource.values(&self.place));
         }
-        Ok(plan::outputs(&template, &mut evaluator)?.0)
+        let outputs = plan::outputs(&template, &mut evaluator, skips_unsupported)?;
+        let skipped = outputs.iter().filter(|output| output.missing_value().is_some());
+        omissions.outputs = skipped.map(|output| output.name.clone()).collect();
+        Ok((outputs, omissions))
+    }
+
+    /// Creates, changes or skips one resource. `change` has its new properties if it must change.
+    async fn deploy_one(
+        &self,
+        resource: &mut Resource,
+        change: Option<Properties>,
+        wanted: &Wanted,
+        reading: Reading<'_>,
+        secrets: &Secrets,
+    ) -> Result<(), Failure> {
+        let (kind, properties) = match wanted {
+            Wanted::Skipped(reason) => return self.skip(resource, reason).await,
+            Wanted::Properties { kind, properties, .. } => (*kind, properties),
+        };
+        if let Some(properties) = change {
+            return self.modify(kind, resource, properties).await;
+        }
+        let refusal = match self.complete(kind, resource).await {
+            Err(Failure::Call(error)) if error.refuses_settings() => error,
+            done => return done,
+        };
+        if !skipping::may_skip_refused(kind, properties) || !self.is_first_of_its_id(resource).await
+        {
+            return Err(refusal.into());
+        }
+        if !reading.skips_unsupported {
+            return Err(Failure::Skippable(refusal));
+        }
+        // A rule exists before its targets are refused, and must not stay without them.
+        if resource.existence != Existence::Absent {
+            self.remove(kind, resource).await?;
+        }
+        resource.existence = Existence::Skipped;
+        resource.pending = None;
+        resource.properties = properties.clone();
+        self.skip(resource, &format!("Skipped: {}", secrets.redact(&refusal.to_string()))).await
+    }
+
+    /// Returns whether skipping a new resource would delete no predecessor.
+    async fn is_first_of_its_id(&self, resource: &Resource) -> bool {
+        match &resource.undo {
+            Some(Undo::Delete { replaced: None }) => true,
+            Some(Undo::Delete { replaced: Some(token) }) => {
+                let existence =
+                    self.read(|stack| Some(stack.resources.get(token)?.existence.clone()));
+                existence.await == Some(Existence::Skipped)
+            }
+            Some(Undo::Restore(_)) | None => false,
+        }
     }
 
     /// Does whatever is left to do for a resource that already has the wanted properties.
@@ -99,15 +181,33 @@ impl Run {
         self.configure(kind, resource, true).await
     }
 
-    async fn skip(&self, resource: &mut Resource, reason: Option<&str>) -> Result<(), Failure> {
+    async fn skip(&self, resource: &mut Resource, reason: &str) -> Result<(), Failure> {
         if resource.status != Status::CreateComplete {
-            self.report(resource, Status::CreateComplete, reason).await?;
+            self.report(resource, Status::CreateComplete, Some(reason)).await?;
         }
         Ok(())
     }
 }
 
-fn halt(resource: &Resource, failure: Failure) -> Halt {
+/// Returns the template with which a deployment was planned.
+fn expand(deployment: &Deployment, place: &Place) -> Result<Template, TemplateError> {
+    Source::parse(&deployment.proposal.body)?.expand(Inputs {
+        arguments: &deployment.proposal.arguments,
+        place,
+        exports: &deployment.imports,
+        find_output: &|name| stored_output(deployment, name),
+        secrets: &deployment.secrets(),
+    })
+}
+
+/// Returns only outputs for which the caller's permission was checked when the deployment began.
+fn stored_output(deployment: &Deployment, name: &OutputName) -> Result<String, TemplateError> {
+    let found = deployment.stack_outputs.iter().find(|(stored, _)| stored == name);
+    let (_, value) = found.ok_or_else(|| invalid("This can't depend on a resource."))?;
+    Ok(value.clone())
+}
+
+fn halt(resource: &Resource, failure: Failure, secrets: &Secrets) -> Halt {
     let (status, verb) = if resource.is_added() {
         (Status::CreateFailed, "create")
     } else {
@@ -117,7 +217,7 @@ fn halt(resource: &Resource, failure: Failure) -> Halt {
         Ok(cause) => Halt::Failed {
             changes: vec![
                 put(resource),
-                Change::Report(resource.token.clone(), status, Some(cause)),
+                Change::Report(resource.token.clone(), status, Some(secrets.redact(&cause))),
             ],
             reason: failed_to(verb, std::slice::from_ref(&resource.logical_id)),
         },
@@ -130,8 +230,12 @@ fn prepare(
     logical_id: &str,
     type_name: &str,
     existing: Option<Resource>,
-    wanted: Option<Properties>,
+    wanted: &Wanted,
 ) -> (Resource, Option<Properties>) {
+    let wanted = match wanted {
+        Wanted::Properties { properties, .. } => Some(properties.clone()),
+        Wanted::Skipped(_) => None,
+    };
     let replaced = match (Action::decide(existing.as_ref(), wanted.as_ref()), existing) {
         (Action::Keep, Some(existing)) => return (existing, None),
         (Action::Modify, Some(existing)) => return (existing, wanted),

@@ -16,6 +16,7 @@ use meridian_system::error_text::with_causes;
 
 use crate::client::{CallError, Client};
 use crate::service::Shared;
+use crate::skipping::ADVICE;
 use crate::stacks::resource::Resource;
 use crate::stacks::status::Status;
 use crate::stacks::store::{Stacks, StoreError};
@@ -33,6 +34,8 @@ enum Failure {
     Store(#[from] StoreError),
     #[error(transparent)]
     Call(#[from] CallError),
+    #[error("{0} {ADVICE}")]
+    Skippable(CallError),
     #[error("{0} already exists, and doesn't belong to this resource.")]
     Taken(String),
     #[error(

@@ -11,6 +11,8 @@ pub(crate) enum Service {
     Events,
     CloudWatch,
     Logs,
+    Sts,
+    CloudFormation,
 }
 
 /// One request. It has no `Debug`, because its parameters can be secret.
@@ -29,7 +31,7 @@ pub(crate) struct Call {
 
 impl Service {
     /// Returns a request with the `parameters` that aren't `null`.
-    pub(super) fn call(self, operation: impl Into<String>, mut parameters: Value) -> Call {
+    pub(crate) fn call(self, operation: impl Into<String>, mut parameters: Value) -> Call {
         if let Some(fields) = parameters.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
         }

@@ -26,10 +26,10 @@ pub(super) const ROLE: ResourceType = ResourceType {
     name: "AWS::IAM::Role",
     properties: &[
         required("AssumeRolePolicyDocument", Policy),
-        optional("Description", Text),
+        optional("Description", Text).dispensable(),
         MANAGED_POLICIES,
         optional("MaxSessionDuration", Integer(3_600, 43_200)),
-        unsupported("MaxSigninSessionDuration"),
+        unsupported("MaxSigninSessionDuration").dispensable(),
         PATH.replacing(),
         BOUNDARY,
         INLINE_POLICIES,
@@ -76,7 +76,7 @@ pub(super) const USER: ResourceType = ResourceType {
     name: "AWS::IAM::User",
     properties: &[
         optional("Groups", TEXTS).set_later(),
-        unsupported("LoginProfile"),
+        unsupported("LoginProfile").dispensable(),
         MANAGED_POLICIES,
         PATH,
         BOUNDARY,
@@ -108,6 +108,7 @@ pub(super) const GROUP: ResourceType = ResourceType {
 pub(super) const USER_TO_GROUP_ADDITION: ResourceType = ResourceType {
     name: "AWS::IAM::UserToGroupAddition",
     properties: &[required("GroupName", Text).replacing(), required("Users", TEXTS).set_later()],
+    holders: &["Users"],
     claims: |it| it.list("Users").iter().map(|user| find_membership(it, user)).collect(),
     update: |old, new| {
         let (before, after) = (memberships(old), memberships(new));

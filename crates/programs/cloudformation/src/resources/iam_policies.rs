@@ -17,6 +17,7 @@ const POLICY_NAME: Property = required("PolicyName", Text);
 const GROUPS: Property = optional("Groups", TEXTS).set_later();
 const ROLES: Property = optional("Roles", TEXTS).set_later();
 const USERS: Property = optional("Users", TEXTS).set_later();
+const HOLDERS: &[&str] = &["Groups", "Roles", "Users", "GroupName", "RoleName", "UserName"];
 
 pub(super) const MANAGED_POLICY: ResourceType = ResourceType {
     name: "AWS::IAM::ManagedPolicy",
@@ -29,6 +30,7 @@ pub(super) const MANAGED_POLICY: ResourceType = ResourceType {
         ROLES,
         USERS,
     ],
+    holders: HOLDERS,
     values: &[(REF, arn), ("PolicyArn", arn), ("PolicyId", |it| it.assigned_id.to_owned())],
     claims: |it| {
         let get = Iam.call("GetPolicy", json!({"PolicyArn": arn(it)}));
@@ -58,6 +60,7 @@ pub(super) const MANAGED_POLICY: ResourceType = ResourceType {
 pub(super) const POLICY: ResourceType = ResourceType {
     name: "AWS::IAM::Policy",
     properties: &[DOCUMENT.set_later(), POLICY_NAME, GROUPS, ROLES, USERS],
+    holders: HOLDERS,
     values: &[(REF, |it| it.name("", 128)), ("Id", |it| it.name("", 128))],
     check: |policy| {
         let has_holder = ["Groups", "Roles", "Users"].iter().any(|it| policy.contains_key(*it));

@@ -48,7 +48,7 @@ const NOT_FOUND: &[&str] = &["NotFoundException"];
 const DELETED: &[&str] =
     &["NotFoundException", " is pending deletion.", " is pending replica deletion."];
 
-const DESCRIPTION: Property = optional("Description", Sized(0, 8_192));
+const DESCRIPTION: Property = optional("Description", Sized(0, 8_192)).dispensable();
 const ENABLED: Property = optional("Enabled", Flag).set_later();
 const PENDING_WINDOW: Property = optional("PendingWindowInDays", Integer(7, 30));
 

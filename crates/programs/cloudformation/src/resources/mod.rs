@@ -29,6 +29,8 @@ pub(crate) struct ResourceType {
     pub(crate) properties: &'static [Property],
     /// The results of `Ref` and `Fn::GetAtt`.
     values: &'static [(&'static str, Of<String>)],
+    /// The properties that name what a policy or membership applies to.
+    pub(crate) holders: &'static [&'static str],
     /// Refuses combinations of properties. Some values may still be unknown.
     check: fn(&Properties) -> Result<()>,
     /// The names that the resource takes. They must be free, or it would take over another one.
@@ -53,6 +55,7 @@ const INERT: ResourceType = ResourceType {
     name: "",
     properties: &[],
     values: &[(REF, |it| it.name("", 128))],
+    holders: &[],
     check: |_| Ok(()),
     claims: |_| Vec::new(),
     details: |_| Vec::new(),

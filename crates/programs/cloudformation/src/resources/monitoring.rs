@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::call::Service::{self, CloudWatch, Events, Logs};
 use super::call::{Call, Step, items, steps};
-use super::schema::Shape::{self, Choice, Flag, Json, List, Number, Object, Text, TextMap};
+use super::schema::Shape::{self, Flag, Json, List, Number, Object, Supported, Text, TextMap};
 use super::schema::{COUNT, TAGS, TEXTS, optional, required, unsupported};
 use super::subject::Subject;
 use super::{INERT, ResourceType};
@@ -14,7 +14,16 @@ const NOT_FOUND: &[&str] = &["ResourceNotFoundException", "ResourceNotFound"];
 
 const TARGET: Shape = Object(&[
     required("Arn", Text),
+    unsupported("AppSyncParameters"),
+    unsupported("BatchParameters"),
     unsupported("DeadLetterConfig"),
+    unsupported("EcsParameters"),
+    unsupported("HttpParameters"),
+    unsupported("KinesisParameters"),
+    unsupported("RedshiftDataParameters"),
+    unsupported("RunCommandParameters"),
+    unsupported("SageMakerPipelineParameters"),
+    unsupported("SqsParameters"),
     required("Id", Shape::Sized(1, 64)),
     optional("Input", Text),
     optional("InputPath", Text),
@@ -37,7 +46,7 @@ pub(super) const RULE: ResourceType = ResourceType {
     properties: &[
         unsupported("ScheduleExpression"),
         optional("Description", Text),
-        optional("EventBusName", Choice(&["default"])),
+        optional("EventBusName", Supported(&["default"])),
         required("EventPattern", Json),
         optional("Name", Text).replacing(),
         optional("RoleArn", Text),
@@ -141,7 +150,7 @@ pub(super) const LOG_GROUP: ResourceType = ResourceType {
         unsupported("FieldIndexPolicies"),
         // Changing it would take AssociateKmsKey, which Meridian doesn't have.
         optional("KmsKeyId", Text).fixed(),
-        optional("LogGroupClass", Choice(&["STANDARD"])),
+        optional("LogGroupClass", Supported(&["STANDARD"])),
         optional("LogGroupName", Text).replacing(),
         unsupported("ResourcePolicyDocument"),
         optional("RetentionInDays", COUNT).set_later(),

@@ -5,9 +5,10 @@
 
 use serde_json::{Map, Value};
 
-use crate::template::error::{Locate as _, Result, invalid};
+use crate::template::error::{self, Locate as _, Result, invalid};
 use crate::template::evaluator::{UNKNOWN, is_unknown};
 use crate::template::functions::{flag, list, text};
+use crate::template::missing;
 
 /// A resource can need a request for each item of a list, and each request can repeat a string.
 const ITEMS_MAX: usize = 100;
@@ -21,6 +22,8 @@ pub(crate) enum Shape {
     /// A string with at least and at most this many characters.
     Sized(usize, usize),
     Choice(&'static [&'static str]),
+    /// Like `Choice`, where AWS has further choices.
+    Supported(&'static [&'static str]),
     /// A whole number in this range.
     Integer(i64, i64),
     Number,
@@ -33,6 +36,7 @@ pub(crate) enum Shape {
     Object(&'static [Property]),
     /// A map of strings with any keys.
     TextMap,
+
     /// A property that AWS has and Meridian doesn't.
     Unsupported,
 }
@@ -53,14 +57,23 @@ pub(crate) enum Mutability {
 #[derive(Clone, Copy)]
 pub(crate) struct Property {
     pub(crate) name: &'static str,
-    shape: Shape,
+    pub(crate) shape: Shape,
     is_required: bool,
+    /// True if the resource is still useful, and allows nothing more, without it or its items.
+    pub(crate) is_dispensable: bool,
     default: Option<&'static str>,
     pub(crate) mutability: Mutability,
 }
 
 pub(super) const fn optional(name: &'static str, shape: Shape) -> Property {
-    Property { name, shape, is_required: false, default: None, mutability: Mutability::Mutable }
+    Property {
+        name,
+        shape,
+        is_required: false,
+        is_dispensable: false,
+        default: None,
+        mutability: Mutability::Mutable,
+    }
 }
 
 pub(super) const fn required(name: &'static str, shape: Shape) -> Property {
@@ -84,6 +97,10 @@ impl Property {
         Self { mutability: Mutability::Fixed, ..self }
     }
 
+    pub(super) const fn dispensable(self) -> Self {
+        Self { is_dispensable: true, ..self }
+    }
+
     pub(super) const fn or(self, default: &'static str) -> Self {
         Self { default: Some(default), ..self }
     }
@@ -97,9 +114,13 @@ pub(super) const TAGS: Property = optional(
         required("Key", Shape::Sized(1, 128)),
         required("Value", Shape::Sized(0, 256)),
     ])),
-);
+)
+.dispensable();
 
 pub(super) fn normalize(schema: &[Property], value: &Value) -> Result<Properties> {
+    if value.is_string() {
+        missing::require_none(value)?;
+    }
     let given = map(value)?;
     if let Some(name) = given.keys().find(|name| schema.iter().all(|it| it.name != *name)) {
         return Err(invalid("There is no such property.")).at(name);
@@ -117,7 +138,7 @@ pub(super) fn normalize(schema: &[Property], value: &Value) -> Result<Properties
 }
 
 impl Shape {
-    fn read(self, value: &Value) -> Result<Value> {
+    pub(crate) fn read(self, value: &Value) -> Result<Value> {
         match self.convert(value)? {
             Value::String(text) if text.len() > STRING_BYTES_MAX => {
                 Err(invalid(format!("Expected at most {STRING_BYTES_MAX} bytes.")))
@@ -130,9 +151,15 @@ impl Shape {
     }
 
     fn convert(self, value: &Value) -> Result<Value> {
+        // Lists and maps find their missing values themselves, with a more exact location.
+        if value.is_string() || matches!(self, Self::Json | Self::Policy) {
+            missing::require_none(value)?;
+        }
         Ok(match self {
-            Self::Unsupported => return Err(invalid("Meridian doesn't support this property.")),
-            _ if value == UNKNOWN => value.clone(),
+            Self::Unsupported => {
+                return Err(error::unsupported("Meridian doesn't support this property."));
+            }
+            _ if value.is_string() && is_unknown(value) => UNKNOWN.into(),
             Self::Text => text(value)?.into(),
             Self::Sized(least, most) => {
                 let fits = |text: &String| (least..=most).contains(&text.chars().count());
@@ -142,6 +169,13 @@ impl Shape {
             Self::Choice(choices) => {
                 let expected = || invalid(format!("Expected one of {}.", choices.join(", ")));
                 (*choices.iter().find(|choice| value == **choice).ok_or_else(expected)?).into()
+            }
+            Self::Supported(choices) if choices.iter().any(|choice| value == *choice) => {
+                value.clone()
+            }
+            Self::Supported(choices) => {
+                let message = format!("Meridian supports only {}.", choices.join(" and "));
+                return Err(error::unsupported(message));
             }
             Self::Integer(least, most) => {
                 let number = text(value)?.parse().ok().filter(|it| (least..=most).contains(it));
@@ -164,7 +198,9 @@ impl Shape {
             Self::Object(schema) => normalize(schema, value)?.into(),
             Self::TextMap => {
                 let entries = map(value)?.iter();
-                entries.map(|(key, it)| Ok((key, text(it).at(key)?))).collect::<Result<_>>()?
+                entries
+                    .map(|(key, it)| Ok((key, Self::Text.read(it).at(key)?)))
+                    .collect::<Result<_>>()?
             }
         })
     }

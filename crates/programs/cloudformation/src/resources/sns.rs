@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::call::Service::Sns;
 use super::call::{Call, Lookup, Step, items, steps};
 use super::monitoring::retag;
-use super::schema::Shape::{Choice, Flag, Json, List, Object, Policy, Text};
+use super::schema::Shape::{Flag, Json, List, Object, Policy, Supported, Text};
 use super::schema::{Property, TAGS, TEXTS, optional, required, unsupported};
 use super::subject::Subject;
 use super::{INERT, ResourceType};
@@ -33,7 +33,7 @@ const DEFAULT_ACTIONS: [&str; 8] = [
     "SNS:Publish",
 ];
 const SUBSCRIPTION_ATTRIBUTES: &[&str] = &["DeliveryPolicy", "RawMessageDelivery"];
-const PROTOCOL: Property = required("Protocol", Choice(&["http", "https"]));
+const PROTOCOL: Property = required("Protocol", Supported(&["http", "https"]));
 const DOCUMENT: Property = required("PolicyDocument", Policy).set_later();
 
 pub(super) const TOPIC: ResourceType = ResourceType {
@@ -42,7 +42,7 @@ pub(super) const TOPIC: ResourceType = ResourceType {
         unsupported("ArchivePolicy"),
         optional("ContentBasedDeduplication", Flag),
         unsupported("DataProtectionPolicy"),
-        unsupported("DeliveryStatusLogging"),
+        unsupported("DeliveryStatusLogging").dispensable(),
         optional("DisplayName", Text),
         unsupported("FifoThroughputScope"),
         optional("FifoTopic", Flag).or("false").replacing(),
@@ -50,7 +50,8 @@ pub(super) const TOPIC: ResourceType = ResourceType {
         unsupported("MaximumMessageSize"),
         optional("SignatureVersion", Text),
         optional("Subscription", List(&Object(&[required("Endpoint", Text), PROTOCOL])))
-            .set_later(),
+            .set_later()
+            .dispensable(),
         TAGS,
         optional("TopicName", Text).replacing(),
         optional("TracingConfig", Text),
@@ -110,6 +111,7 @@ pub(super) const SUBSCRIPTION: ResourceType = ResourceType {
 pub(super) const TOPIC_POLICY: ResourceType = ResourceType {
     name: "AWS::SNS::TopicPolicy",
     properties: &[DOCUMENT, required("Topics", TEXTS).set_later()],
+    holders: &["Topics", "TopicArn"],
     claims: |it| it.list("Topics").iter().chain(it.list("TopicArn")).map(find_policy).collect(),
     update: |old, new| {
         let removed = old.items_not_in(new, "Topics").into_iter().map(reset_policy);

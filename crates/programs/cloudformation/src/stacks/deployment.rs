@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::resources::Tags;
 use crate::stacks::OnFailure;
 use crate::template::evaluator::Exports;
+use crate::template::missing;
 use crate::template::parameters::Arguments;
+use crate::template::secrets::Secrets;
+use crate::template::stack_outputs::OutputName;
 
 /// What a caller asks to deploy.
 #[derive(Clone, Serialize, Deserialize)]
@@ -17,6 +20,8 @@ pub(crate) struct Proposal {
     pub(crate) arguments: Arguments,
     pub(crate) tags: Tags,
     pub(crate) capabilities: Vec<String>,
+    /// The role as which the stack acts; `None` for its caller.
+    pub(crate) role_arn: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -25,10 +30,24 @@ pub(crate) struct Deployment {
     pub(crate) description: Option<String>,
     /// The values that other stacks exported when the deployment began.
     pub(crate) imports: Exports,
+    /// The outputs of other stacks, as they were then.
+    #[serde(default)]
+    pub(crate) stack_outputs: Vec<(OutputName, String)>,
+    /// What the template makes of its `NoEcho` parameters.
+    #[serde(default)]
+    pub(crate) secrets: BTreeSet<String>,
+    #[serde(default)]
+    pub(crate) skips_unsupported: bool,
     /// The resources whose conditions hold, by logical ID.
     pub(crate) resources: BTreeMap<String, Planned>,
-    /// Lists the resources and outputs that are skipped.
+    /// Lists what has been skipped, once all resources are deployed.
     pub(crate) notice: Option<String>,
+}
+
+impl Deployment {
+    pub(crate) fn secrets(&self) -> Secrets {
+        Secrets::new(&self.proposal.arguments, &self.secrets)
+    }
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -57,6 +76,15 @@ pub(crate) struct Output {
     pub(crate) export_name: Option<String>,
 }
 
+impl Output {
+    /// Returns why the output is skipped. Clients don't see such an output, but other stacks can
+    /// read it, and then skip whatever needs it.
+    pub(crate) fn missing_value(&self) -> Option<&str> {
+        let mut texts = self.export_name.iter().chain([&self.value]);
+        texts.find(|text| missing::is_in(text)).map(String::as_str)
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ChangeSet {
     pub(crate) id: String,
@@ -68,6 +96,12 @@ pub(crate) struct ChangeSet {
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) changes: Vec<ResourceChange>,
     pub(crate) execution: Execution,
+}
+
+impl ChangeSet {
+    pub(crate) fn is_named(&self, name_or_id: &str) -> bool {
+        self.id == name_or_id || self.name == name_or_id
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@
 
 pub(crate) mod deployment;
 mod journal;
+pub(crate) mod published;
 pub(crate) mod resource;
 pub(crate) mod status;
 pub(crate) mod store;
@@ -23,7 +24,6 @@ use self::deployment::{ChangeSet, DeletionPolicy, Deployment, Execution, Output}
 use self::resource::{Resource, Undo};
 use self::status::Status;
 use crate::template::evaluator::Place;
-use crate::template::parameters::redact;
 
 /// Enough for a deployment of 500 resources and its rollback. Older events are dropped.
 const EVENTS_MAX: usize = 5_000;
@@ -81,7 +81,8 @@ pub(crate) enum OnFailure {
     Delete,
 }
 
-/// The permissions with which an operation acts: those of the caller that started it.
+/// The permissions with which an operation acts: those of the caller that started it, or of the
+/// stack's role.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Authority {
     pub(crate) session: StackSession,
@@ -111,6 +112,8 @@ pub(crate) enum Change {
     /// Sets the status of the resource with this token.
     Report(String, Status, Option<String>),
     Forget(String),
+    /// Sets the list of what the deployment has skipped.
+    Notice(Option<String>),
     /// Makes the deployment final.
     Accept(Vec<Output>),
     /// Makes the resources of the former deployment current again.
@@ -181,6 +184,11 @@ impl Stack {
             }
             Change::Report(token, status, reason) => self.report(&token, status, reason, at),
             Change::Forget(token) => _ = self.resources.remove(&token),
+            Change::Notice(notice) => {
+                if let Some(deployment) = &mut self.deployment {
+                    deployment.notice = notice;
+                }
+            }
             Change::Accept(outputs) => {
                 self.outputs = outputs;
                 self.accept();
@@ -251,8 +259,8 @@ impl Stack {
     }
 
     fn redacted(&self, reason: Option<String>) -> Option<String> {
-        let without_secrets = |text: String, it: &Deployment| redact(&it.proposal.arguments, &text);
-        reason.map(|reason| self.deployments().fold(reason, without_secrets))
+        let secrets = self.deployments().map(Deployment::secrets);
+        reason.map(|reason| secrets.fold(reason, |text, secrets| secrets.redact(&text)))
     }
 
     fn add_event(

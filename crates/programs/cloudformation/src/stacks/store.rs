@@ -14,6 +14,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::stacks::journal::Journal;
 pub use crate::stacks::journal::StoreError;
+use crate::stacks::published::Published;
 use crate::stacks::status::Status;
 use crate::stacks::{Change, Stack};
 use crate::template::evaluator::{Exports, Place};
@@ -29,12 +30,14 @@ pub(crate) struct Store {
     directory: PathBuf,
     key: Arc<AeadKey>,
     scopes: parking_lot::Mutex<Scopes>,
+    pub(crate) published: Arc<Published>,
 }
 
 /// The stacks of one account in one Region.
 pub(crate) struct Stacks {
     directory: PathBuf,
     key: Arc<AeadKey>,
+    published: Arc<Published>,
     /// By stack ID.
     journals: BTreeMap<String, Journal>,
 }
@@ -58,12 +61,18 @@ impl Store {
             TryLockError::Error(error) => FileError::during("locking", directory)(error).into(),
         })?;
         let key = Arc::new(read_or_make_key(&directory.join(KEY_FILE))?);
-        let store = Self { directory: directory.to_owned(), key, scopes: Scopes::new().into() };
+        let store = Self {
+            directory: directory.to_owned(),
+            key,
+            scopes: Scopes::new().into(),
+            published: Arc::default(),
+        };
         let mut interrupted = Vec::new();
         for entry in fs::read_dir(directory).map_err(FileError::during("reading", directory))? {
             let file = entry.map_err(FileError::during("reading", directory))?.path();
             if file.extension().is_some_and(|extension| extension == EXTENSION) {
                 let journal = Journal::read(&file, &store.key)?;
+                store.published.update(&journal.stack);
                 let place = journal.stack.place.clone();
                 interrupted.extend(journal.stack.status.is_running().then(|| place.clone()));
                 let scope = store.scope(place.account, &place.region);
@@ -85,7 +94,12 @@ impl Store {
     fn scope(&self, account: AccountId, region: &Region) -> Arc<Mutex<Stacks>> {
         let empty = || {
             let (directory, key) = (self.directory.clone(), Arc::clone(&self.key));
-            Arc::new(Mutex::new(Stacks { directory, key, journals: BTreeMap::new() }))
+            Arc::new(Mutex::new(Stacks {
+                directory,
+                key,
+                published: Arc::clone(&self.published),
+                journals: BTreeMap::new(),
+            }))
         };
         Arc::clone(self.scopes.lock().entry((account, region.clone())).or_insert_with(empty))
     }
@@ -120,13 +134,16 @@ impl Stacks {
     pub(crate) fn commit(&mut self, place: &Place, changes: Vec<Change>) -> Result<(), StoreError> {
         let now = SystemClock.now();
         if let Some(journal) = self.journals.get_mut(&place.stack_id) {
-            return journal.commit(&self.key, changes, now);
+            let committed = journal.commit(&self.key, changes, now);
+            self.published.update(&journal.stack);
+            return committed;
         }
         self.forget_old_stacks()?;
         let name = uuid::Uuid::new_v4().to_string();
         let file = self.directory.join(name).with_extension(EXTENSION);
         let stack = Stack::new(place.clone(), now);
         let journal = Journal::create(file, &self.key, stack, changes, now)?;
+        self.published.update(&journal.stack);
         self.journals.insert(place.stack_id.clone(), journal);
         Ok(())
     }

@@ -12,22 +12,36 @@ pub(crate) type Result<T> = std::result::Result<T, TemplateError>;
 pub(crate) struct TemplateError {
     /// The keys and indexes that lead to the mistake, from the innermost to the outermost.
     path: Vec<String>,
-    pub(crate) problem: Problem,
+    problem: Problem,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Problem {
+enum Problem {
     #[error("{0}")]
     Invalid(String),
-    /// The value comes from this resource, which is never created, or from this SSM parameter.
-    #[error("This needs a value of {0}, which is skipped. Write the value out, or use Fn::Sub.")]
-    NeedsSkipped(String),
+    /// AWS would accept it, so skipping may get past it.
+    #[error("{0}")]
+    Unsupported(String),
 }
 
-impl From<Problem> for TemplateError {
-    fn from(problem: Problem) -> Self {
-        Self { path: Vec::new(), problem }
+impl TemplateError {
+    pub(crate) const fn is_unsupported(&self) -> bool {
+        matches!(self.problem, Problem::Unsupported(_))
     }
+
+    /// Returns the problem with its location, as the reason in an event.
+    pub(crate) fn reason(&self) -> String {
+        format!("{}{}", Location(&self.path), self.problem)
+    }
+
+    /// Adds a sentence, and rules out skipping.
+    pub(crate) fn with_note(self, note: &str) -> Self {
+        Self { problem: Problem::Invalid(format!("{} {note}", self.problem)), ..self }
+    }
+}
+
+pub(crate) fn unsupported(message: impl Into<String>) -> TemplateError {
+    TemplateError { path: Vec::new(), problem: Problem::Unsupported(message.into()) }
 }
 
 pub(crate) fn invalid(message: impl Into<String>) -> TemplateError {
@@ -37,7 +51,7 @@ pub(crate) fn invalid(message: impl Into<String>) -> TemplateError {
         let kept = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
         message.truncate(kept.trim_end_matches(char::is_alphanumeric).len());
     }
-    Problem::Invalid(message).into()
+    TemplateError { path: Vec::new(), problem: Problem::Invalid(message) }
 }
 
 /// Adds the location to an error while it travels outwards.

@@ -1,7 +1,8 @@
 //! Evaluates the expressions of a template.
 //!
 //! A template is evaluated twice. While a deployment is planned, the values of new resources are
-//! [`UNKNOWN`], and so is everything that is computed from them. While it runs, all are known.
+//! [`UNKNOWN`], and so is everything that is computed from them. While it runs, all are known,
+//! except for those that are [`missing`].
 
 use std::collections::BTreeMap;
 
@@ -9,14 +10,17 @@ use meridian_model::{AccountId, Partition, Region};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::template::Template;
 use crate::template::budget::{Budget, VALUE_BYTES};
-use crate::template::error::{Locate as _, Problem, Result, invalid};
+use crate::template::error::{Locate as _, Result, invalid};
 use crate::template::functions::{self, flag, text, texts};
 use crate::template::parameters::Arguments;
 use crate::template::references::{Piece, as_call, attribute_of, pieces};
+use crate::template::secrets::Secrets;
+use crate::template::stack_outputs::{FindOutput, OutputName};
+use crate::template::{Template, missing};
 
-/// Stands for a value that isn't known yet. No template or parameter can contain it.
+/// Stands for a value that isn't known yet, also inside a string. No template or parameter can
+/// contain it.
 pub(crate) const UNKNOWN: &str = "\0";
 /// The name under which a resource's [`Values`] have the result of `Ref`.
 pub(crate) const REF: &str = "Ref";
@@ -54,55 +58,50 @@ impl Place {
     }
 }
 
-/// What becomes of a reference to a skipped resource.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SkippedValues {
-    Refused,
-    /// The `Resource` of a policy statement gets a placeholder. Meridian never decides about access
-    /// to a skipped resource, so that can't change the meaning of the policy.
-    AllowedAsPolicyResource,
-    Placeholder,
-    /// It is [`UNKNOWN`], which shows what can be said about an expression without it.
-    Unknown,
+/// Everything outside a template that its expressions can read.
+#[derive(Clone, Copy)]
+pub(crate) struct Inputs<'a> {
+    pub(crate) arguments: &'a Arguments,
+    pub(crate) place: &'a Place,
+    pub(crate) exports: &'a Exports,
+    pub(crate) find_output: FindOutput<'a>,
+    /// Receives what functions make of hidden values.
+    pub(crate) secrets: &'a Secrets,
 }
 
-/// Returns what stands for a skipped resource or parameter that has no placeholder.
-fn without_value(name: &str, skipped: SkippedValues) -> Result<String> {
-    if skipped == SkippedValues::Unknown {
-        return Ok(UNKNOWN.to_owned());
-    }
-    Err(Problem::NeedsSkipped(name.to_owned()).into())
+/// The values of a resource that later expressions can use.
+enum Defined {
+    Created(Values),
+    /// Holds the few values that follow from the template alone.
+    Skipped(Values),
 }
 
 pub(crate) struct Evaluator<'a> {
     template: &'a Template,
-    arguments: &'a Arguments,
-    place: &'a Place,
-    exports: &'a Exports,
+    inputs: Inputs<'a>,
     /// The exports that have been used.
     pub(crate) imports: Exports,
-    conditions: BTreeMap<&'a str, bool>,
-    /// The resources that are defined so far; `None` for a skipped one.
-    resources: BTreeMap<String, Option<Values>>,
+    /// The outputs of other stacks that have been used.
+    pub(crate) stack_outputs: BTreeMap<OutputName, String>,
+    /// Each is a flag, or the missing value on which it depends.
+    conditions: BTreeMap<&'a str, Value>,
+    resources: BTreeMap<String, Defined>,
+    /// Grows whenever an expression reads a `NoEcho` parameter.
+    secret_reads: usize,
     budget: Budget,
 }
 
 impl<'a> Evaluator<'a> {
     /// Evaluates the conditions, and checks the rules.
-    pub(crate) fn new(
-        template: &'a Template,
-        arguments: &'a Arguments,
-        place: &'a Place,
-        exports: &'a Exports,
-    ) -> Result<Self> {
+    pub(crate) fn new(template: &'a Template, inputs: Inputs<'a>) -> Result<Self> {
         let mut evaluator = Self {
             template,
-            arguments,
-            place,
-            exports,
+            inputs,
             imports: Exports::new(),
+            stack_outputs: BTreeMap::new(),
             conditions: BTreeMap::new(),
             resources: BTreeMap::new(),
+            secret_reads: 0,
             budget: Budget::new(),
         };
         for name in &template.condition_order {
@@ -115,69 +114,101 @@ impl<'a> Evaluator<'a> {
         Ok(evaluator)
     }
 
-    /// Makes the values of a resource available to later expressions.
+    pub(crate) const fn place(&self) -> &'a Place {
+        self.inputs.place
+    }
+
+    /// Makes the values of a resource available to later expressions; `None` for a skipped one.
     pub(crate) fn define(&mut self, logical_id: &str, values: Option<Values>) {
-        self.resources.insert(logical_id.to_owned(), values);
+        let defined = match values {
+            Some(values) => Defined::Created(values),
+            None => Defined::Skipped(self.values_of_bucket(logical_id).unwrap_or_default()),
+        };
+        self.resources.insert(logical_id.to_owned(), defined);
+    }
+
+    /// A bucket's ARN follows from its name. The CDK's roles need that of its asset bucket, and key
+    /// policies use it in encryption contexts.
+    fn values_of_bucket(&mut self, logical_id: &str) -> Option<Values> {
+        let definition = &self.template.resources[logical_id];
+        if definition.type_name != "AWS::S3::Bucket" {
+            return None;
+        }
+        let name = self.text(definition.properties.as_ref()?.get("BucketName")?).ok()?;
+        let place = self.inputs.place;
+        Some(Values::from([
+            ("Arn", format!("arn:{}:s3:::{name}", place.partition())),
+            ("RegionalDomainName", format!("{name}.s3.{}.{}", place.region, url_suffix(place))),
+            (REF, name),
+        ]))
     }
 
     /// Returns whether a resource or output with this `Condition` is part of the stack.
-    pub(crate) fn includes(&self, condition: Option<&str>) -> bool {
-        condition.is_none_or(|name| self.conditions.get(name) == Some(&true))
+    pub(crate) fn includes(&self, condition: Option<&str>) -> Result<bool> {
+        let Some(holds) = condition.and_then(|name| self.conditions.get(name)) else {
+            return Ok(true);
+        };
+        missing::require_none(holds).at("Condition")?;
+        Ok(*holds == true)
     }
 
     pub(crate) fn text(&mut self, expression: &Value) -> Result<String> {
-        text(&self.evaluate(expression, SkippedValues::Refused)?)
+        text(&self.evaluate(expression)?)
     }
 
-    /// Returns the value of an expression. `AWS::NoValue` is `null`, which collections leave out.
-    pub(crate) fn evaluate(&mut self, expression: &Value, skipped: SkippedValues) -> Result<Value> {
-        let value = match (as_call(expression), expression) {
-            (Some((name, argument)), _) => self.call(name, argument, skipped).at(name)?,
-            (None, Value::Array(items)) => {
-                let mut values = self.evaluate_each(items, skipped)?;
-                values.retain(|value| !value.is_null());
-                values.into()
-            }
-            (None, Value::Object(fields)) => self.evaluate_map(fields, skipped)?,
-            (None, scalar) => self.budget.copy(scalar)?,
-        };
-        if value.as_str().is_some_and(|text| text.contains("{{resolve:")) {
-            return Err(invalid("Dynamic references aren't supported."));
+    /// Evaluates something that becomes part of a name, which messages and other stacks' owners see.
+    pub(super) fn evaluate_name(&mut self, expression: &Value) -> Result<Value> {
+        let reads_before = self.secret_reads;
+        let value = self.evaluate(expression)?;
+        if self.secret_reads > reads_before {
+            return Err(invalid("This can't depend on a NoEcho parameter."));
+        }
+        if is_unknown(&value) {
+            return Err(invalid("This can't depend on a resource."));
         }
         Ok(value)
     }
 
-    fn evaluate_each(&mut self, items: &[Value], skipped: SkippedValues) -> Result<Vec<Value>> {
-        items.iter().enumerate().map(|(index, it)| self.evaluate(it, skipped).at(index)).collect()
-    }
-
-    fn evaluate_map(
-        &mut self,
-        fields: &Map<String, Value>,
-        skipped: SkippedValues,
-    ) -> Result<Value> {
-        let is_statement =
-            skipped == SkippedValues::AllowedAsPolicyResource && fields.contains_key("Effect");
-        let mut values = Map::new();
-        for (key, field) in fields {
-            let is_resource = is_statement && matches!(key.as_str(), "Resource" | "NotResource");
-            let skipped = if is_resource { SkippedValues::Placeholder } else { skipped };
-            let value = self.evaluate(field, skipped).at(key)?;
-            values.extend((!value.is_null()).then(|| (key.clone(), value)));
+    /// Returns the value of an expression. `AWS::NoValue` is `null`, which collections leave out.
+    pub(crate) fn evaluate(&mut self, expression: &Value) -> Result<Value> {
+        match (as_call(expression), expression) {
+            (Some((name, argument)), _) => self.call(name, argument).at(name),
+            (None, Value::Array(items)) => {
+                let mut values = self.evaluate_each(items)?;
+                values.retain(|value| !value.is_null());
+                Ok(values.into())
+            }
+            (None, Value::Object(fields)) => {
+                let mut values = Map::new();
+                for (key, field) in fields {
+                    let value = self.evaluate(field).at(key)?;
+                    values.extend((!value.is_null()).then(|| (key.clone(), value)));
+                }
+                Ok(values.into())
+            }
+            (None, scalar) => self.budget.copy(scalar),
         }
-        Ok(values.into())
     }
 
-    fn flag(&mut self, expression: &Value) -> Result<bool> {
-        flag(&self.evaluate(expression, SkippedValues::Refused)?)
+    fn evaluate_each(&mut self, items: &[Value]) -> Result<Vec<Value>> {
+        items.iter().enumerate().map(|(index, item)| self.evaluate(item).at(index)).collect()
     }
 
+    /// Returns a flag, or the missing value on which it depends.
+    fn flag(&mut self, expression: &Value) -> Result<Value> {
+        let value = self.evaluate(expression)?;
+        if missing::find(&value).is_some() { Ok(value) } else { flag(&value).map(Value::from) }
+    }
+
+    /// A rule that needs a missing value is about resources that Meridian doesn't have, and passes.
     fn check_rule(&mut self, rule: &super::Rule) -> Result<()> {
-        if rule.condition.as_ref().map(|it| self.flag(it)).transpose()? == Some(false) {
+        if let Some(condition) = &rule.condition
+            && self.flag(condition)? != true
+        {
             return Ok(());
         }
         for assertion in &rule.assertions {
-            if !self.flag(&assertion.assert)? {
+            if self.flag(&assertion.assert)? == false {
                 let description = assertion.assert_description.as_deref();
                 return Err(invalid(description.unwrap_or("An assertion has failed.")));
             }
@@ -185,41 +216,69 @@ impl<'a> Evaluator<'a> {
         Ok(())
     }
 
-    fn call(&mut self, name: &str, argument: &Value, skipped: SkippedValues) -> Result<Value> {
+    fn call(&mut self, name: &str, argument: &Value) -> Result<Value> {
         match name {
-            "Ref" => return self.reference(&text(argument)?, skipped),
-            "Condition" => return Ok(self.includes(Some(&text(argument)?)).into()),
-            "Fn::Sub" => return self.substitute(argument, skipped),
-            "Fn::If" => {
-                let branch = if self.includes(Some(&text(&argument[0])?)) { 1 } else { 2 };
-                return self.evaluate(&argument[branch], skipped).at(branch);
-            }
+            "Ref" => self.reference(&text(argument)?),
+            "Condition" => Ok(self.condition(argument)?.clone()),
+            "Fn::Sub" => self.substitute(argument),
+            "Fn::If" => match self.condition(&argument[0])? {
+                Value::Bool(true) => self.evaluate(&argument[1]).at(1),
+                Value::Bool(false) => self.evaluate(&argument[2]).at(2),
+                undecided => Ok(undecided.clone()),
+            },
             "Fn::GetAtt" => {
                 let (resource, attribute) = attribute_of(argument)?;
                 let attribute = self.text(&attribute)?;
-                return self.resource_value(resource, Some(&attribute), skipped);
+                self.resource_value(resource, Some(&attribute))
             }
-            _ => {}
-        }
-        let argument = match argument {
-            Value::Array(items) => self.evaluate_each(items, skipped)?.into(),
-            other => self.evaluate(other, skipped)?,
-        };
-        match name {
-            "Fn::ImportValue" => self.import(&text(&argument)?),
-            _ if is_unknown(&argument) => Ok(UNKNOWN.into()),
-            "Fn::FindInMap" => self.find_in_map(&texts(&argument)?),
-            "Fn::GetAZs" => {
-                let region = Some(text(&argument)?).filter(|region| !region.is_empty());
-                let region = region.unwrap_or_else(|| self.place.region.to_string());
-                self.budget.copy(&json!(["a", "b", "c"].map(|zone| format!("{region}{zone}"))))
+            "Fn::GetStackOutput" => self.stack_output(argument),
+            // These ask EC2, or run a macro.
+            "Fn::RefAll" | "Fn::ValueOf" | "Fn::ValueOfAll" | "Fn::Transform" => {
+                Ok(missing::value_of(name).into())
             }
-            _ => functions::apply(name, &argument, &mut self.budget),
+            _ => self.call_with_values(name, argument),
         }
     }
 
-    fn reference(&mut self, name: &str, skipped: SkippedValues) -> Result<Value> {
-        let place = self.place;
+    /// Calls a function that needs only the value of its argument.
+    fn call_with_values(&mut self, name: &str, argument: &Value) -> Result<Value> {
+        let reads_before = self.secret_reads;
+        let takes_one_value = matches!(name, "Fn::Length" | "Fn::ToJsonString");
+        let argument = match argument {
+            Value::Array(items) if !takes_one_value => self.evaluate_each(items)?.into(),
+            other => self.evaluate(other)?,
+        };
+        let inspected = functions::inspected(name, &argument);
+        if let Some(text) = inspected.iter().copied().find_map(missing::find) {
+            return Ok(text.into());
+        }
+        let result = match name {
+            "Fn::ImportValue" => self.import(&text(&argument)?)?,
+            _ if inspected.into_iter().any(is_unknown) => UNKNOWN.into(),
+            "Fn::FindInMap" => self.find_in_map(&argument)?,
+            "Fn::GetAZs" => {
+                let region = Some(text(&argument)?).filter(|region| !region.is_empty());
+                let region = region.unwrap_or_else(|| self.inputs.place.region.to_string());
+                self.budget.copy(&json!(["a", "b", "c"].map(|zone| format!("{region}{zone}"))))?
+            }
+            _ => functions::apply(name, &argument, &mut self.budget)?,
+        };
+        // A secret can't be recognized in the results of these functions.
+        let disguises = matches!(name, "Fn::Base64" | "Fn::Cidr" | "Fn::Split");
+        if disguises && self.secret_reads > reads_before {
+            self.inputs.secrets.add(&result);
+        }
+        Ok(result)
+    }
+
+    fn condition(&self, name: &Value) -> Result<&Value> {
+        let name = text(name)?;
+        let found = self.conditions.get(name.as_str());
+        found.ok_or_else(|| invalid(format!("Unresolved condition [{name}]")))
+    }
+
+    fn reference(&mut self, name: &str) -> Result<Value> {
+        let place = self.inputs.place;
         let value = match name {
             "AWS::AccountId" => place.account.to_string().into(),
             "AWS::NoValue" => Value::Null,
@@ -228,44 +287,42 @@ impl<'a> Evaluator<'a> {
             "AWS::Region" => place.region.as_str().into(),
             "AWS::StackId" => place.stack_id.as_str().into(),
             "AWS::StackName" => place.stack_name.as_str().into(),
-            "AWS::URLSuffix" if place.partition() == Partition::AwsCn => "amazonaws.com.cn".into(),
-            "AWS::URLSuffix" => "amazonaws.com".into(),
-            _ => match self.arguments.get(name) {
-                Some(argument) if argument.is_skipped => without_value(name, skipped)?.into(),
-                Some(argument) => argument.to_value(),
-                None => return self.resource_value(name, None, skipped),
+            "AWS::URLSuffix" => url_suffix(place).into(),
+            _ => match self.inputs.arguments.get(name) {
+                Some(argument) if argument.is_skipped => missing::value_of(name).into(),
+                Some(argument) => {
+                    self.secret_reads += usize::from(argument.is_hidden);
+                    argument.to_value()
+                }
+                None => return self.resource_value(name, None),
             },
         };
         self.budget.copy(&value)
     }
 
-    fn resource_value(
-        &mut self,
-        resource: &str,
-        attribute: Option<&str>,
-        skipped: SkippedValues,
-    ) -> Result<Value> {
+    fn resource_value(&mut self, resource: &str, attribute: Option<&str>) -> Result<Value> {
+        let key = attribute.unwrap_or(REF);
         let value = match self.resources.get(resource) {
-            Some(Some(values)) => {
-                let value = values.get(attribute.unwrap_or(REF)).filter(|_| attribute != Some(REF));
-                let attribute = attribute.unwrap_or_default();
-                let unknown = || invalid(format!("{resource} has no attribute {attribute}."));
-                value.ok_or_else(unknown)?.clone()
+            Some(Defined::Created(values)) => {
+                let value = values.get(key).filter(|_| attribute != Some(REF));
+                value.ok_or_else(|| invalid(format!("{resource} has no attribute {key}.")))?.clone()
             }
-            Some(None) if skipped == SkippedValues::Placeholder => {
-                // The CDK gets a name by splitting an ARN at its last colon or slash.
-                self.place.arn("skipped", &format!("resource:skipped/{resource}"))
-            }
-            Some(None) => without_value(resource, skipped)?,
+            Some(Defined::Skipped(values)) => match values.get(key) {
+                Some(value) => value.clone(),
+                None if is_about_itself(&self.template.resources[resource].type_name, key) => {
+                    missing::name_of(resource)
+                }
+                None => missing::value_of(resource),
+            },
             None => return Err(invalid(format!("Unresolved resource dependencies [{resource}]"))),
         };
         self.budget.copy(&value.into())
     }
 
-    fn substitute(&mut self, argument: &Value, skipped: SkippedValues) -> Result<Value> {
+    fn substitute(&mut self, argument: &Value) -> Result<Value> {
         let mut variables = BTreeMap::new();
         for (name, expression) in argument[1].as_object().into_iter().flatten() {
-            variables.insert(name.as_str(), self.evaluate(expression, skipped).at(name)?);
+            variables.insert(name.as_str(), self.evaluate(expression).at(name)?);
         }
         let mut result = String::new();
         for piece in pieces(argument)? {
@@ -273,38 +330,67 @@ impl<'a> Evaluator<'a> {
                 Piece::Text(text) => text.into(),
                 Piece::Variable(name) => match (variables.get(name), name.split_once('.')) {
                     (Some(value), _) => self.budget.copy(value)?,
-                    (None, Some((id, name))) => self.resource_value(id, Some(name), skipped)?,
-                    (None, None) => self.reference(name, skipped)?,
+                    (None, Some((id, name))) => self.resource_value(id, Some(name))?,
+                    (None, None) => self.reference(name)?,
                 },
             };
             result.push_str(&text(&value)?);
         }
         self.budget.charge(VALUE_BYTES + result.len())?;
-        Ok(if result.contains(UNKNOWN) { UNKNOWN.into() } else { result.into() })
+        Ok(result.into())
     }
 
-    fn find_in_map(&mut self, keys: &[String]) -> Result<Value> {
-        let find =
-            || self.template.mappings.get(keys.first()?)?.get(keys.get(1)?)?.get(keys.get(2)?);
-        let missing = || invalid(format!("Unable to get mapping for {}", keys.join("::")));
-        self.budget.copy(find().ok_or_else(missing)?)
+    fn find_in_map(&mut self, argument: &Value) -> Result<Value> {
+        let keys = texts(&json!([argument[0], argument[1], argument[2]]))?;
+        let map = self.template.mappings.get(&keys[0]);
+        let found = map.and_then(|map| map.get(&keys[1])?.get(&keys[2]));
+        let default = argument.get(3).map(|options| &options["DefaultValue"]);
+        let absent = || invalid(format!("Unable to get mapping for {}", keys.join("::")));
+        self.budget.copy(found.or(default).ok_or_else(absent)?)
     }
 
     fn import(&mut self, name: &str) -> Result<Value> {
-        if name == UNKNOWN {
+        if name.contains(UNKNOWN) {
             return Err(invalid("The name of an import can't depend on a resource."));
         }
-        let value = self.exports.get(name);
+        let value = self.inputs.exports.get(name);
         let value = value.ok_or_else(|| invalid(format!("No export named {name} found.")))?;
         self.imports.insert(name.to_owned(), value.clone());
         self.budget.copy(&value.as_str().into())
     }
+
+    fn stack_output(&mut self, argument: &Value) -> Result<Value> {
+        let argument = self.evaluate_name(argument)?;
+        if let Some(text) = missing::find(&argument) {
+            return Ok(text.into());
+        }
+        let name = OutputName::read(argument, self.inputs.place)?;
+        let value = (self.inputs.find_output)(&name)?;
+        self.stack_outputs.insert(name, value.clone());
+        self.budget.copy(&value.into())
+    }
+}
+
+fn url_suffix(place: &Place) -> &'static str {
+    if place.partition() == Partition::AwsCn { "amazonaws.com.cn" } else { "amazonaws.com" }
+}
+
+/// Returns whether a value of a resource surely names that resource or a part of it. Custom
+/// resources, nested stacks and parameters can return anything, and some types name their key.
+fn is_about_itself(type_name: &str, attribute: &str) -> bool {
+    const RETURN_ANYTHING: [&str; 3] =
+        ["AWS::CloudFormation::", "AWS::SSM::", "AWS::ServiceCatalog::"];
+    type_name.starts_with("AWS::")
+        && !RETURN_ANYTHING.iter().any(|service| type_name.starts_with(service))
+        && !["Key", "Role", "Topic"]
+            .iter()
+            .any(|noun| attribute.contains(noun) && !type_name.ends_with(noun))
 }
 
 /// Returns whether any part of a value is [`UNKNOWN`].
 pub(crate) fn is_unknown(value: &Value) -> bool {
     match value {
-        Value::String(text) => text == UNKNOWN,
+        Value::String(text) => text.contains(UNKNOWN),
         Value::Array(items) => items.iter().any(is_unknown),
         Value::Object(fields) => fields.values().any(is_unknown),
         Value::Null | Value::Bool(_) | Value::Number(_) => false,
@@ -312,68 +398,4 @@ pub(crate) fn is_unknown(value: &Value) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::template::parameters::bind;
-
-    fn evaluate(expression: &str) -> Result<Value> {
-        let template = Template::parse(&format!(
-            "Parameters: {{List: {{Type: CommaDelimitedList, Default: 'a, b'}}}}
-Mappings: {{M: {{eu-west-1: {{K: [1]}}}}}}
-Conditions: {{Never: !Not [!Condition Always], Always: !Or [!Equals [1, '1'], !Equals [a, b]]}}
-Resources: {{Old: {{Type: T}}, New: {{Type: T}}, Skipped: {{Type: T}}}}
-Outputs: {{O: {{Value: {expression}}}}}"
-        ))?;
-        let arguments = bind(&template.parameters, &BTreeMap::new(), false).unwrap();
-        let (account, region) = ("111122223333".parse().unwrap(), "eu-west-1".parse().unwrap());
-        let place = Place::new(account, region, "s", "1");
-        let exports = Exports::from([("e".to_owned(), "exported".to_owned())]);
-        let mut evaluator = Evaluator::new(&template, &arguments, &place, &exports)?;
-        evaluator.define("Old", Some([(REF, "id".into()), ("Arn", "arn".into())].into()));
-        evaluator.define("New", Some([(REF, UNKNOWN.into())].into()));
-        evaluator.define("Skipped", None);
-        evaluator.evaluate(&template.outputs["O"].value, SkippedValues::AllowedAsPolicyResource)
-    }
-
-    #[test]
-    fn functions_have_their_documented_results() {
-        let placeholder = "arn:aws:skipped:eu-west-1:111122223333:resource:skipped/Skipped";
-        for (expression, expected) in [
-            ("!Join ['-', !Ref List]", json!("a-b")),
-            ("!Select ['1', !Split [',', 'a,,c']]", json!("")),
-            ("!Sub '${Old}/${Old.Arn}/${AWS::AccountId}/${!x}'", json!("id/arn/111122223333/${x}")),
-            ("!Sub ['${Old}', {Old: '${AWS::Region}'}]", json!("${AWS::Region}")),
-            ("!FindInMap [M, !Ref 'AWS::Region', K]", json!([1])),
-            ("[!If [Never, a, !Ref 'AWS::NoValue'], !If [Always, b, c]]", json!(["b"])),
-            ("!ImportValue e", json!("exported")),
-            ("!Base64 hello", json!("aGVsbG8=")),
-            ("!Select [1, !GetAZs '']", json!("eu-west-1b")),
-            ("!Cidr [10.0.0.0/16, 2, 8]", json!(["10.0.0.0/24", "10.0.1.0/24"])),
-            ("!Select [5, !Split [':', !Sub 'a${New}']]", json!(UNKNOWN)),
-            (
-                "{Effect: Allow, Resource: !Ref Skipped}",
-                json!({"Effect": "Allow", "Resource": placeholder}),
-            ),
-        ] {
-            assert_eq!(evaluate(expression), Ok(expected), "{expression}");
-        }
-    }
-
-    #[test]
-    fn wrong_and_explosive_expressions_are_refused() {
-        let nested = |open: &str, close: &str| open.repeat(10) + "xxxxxxxx" + &close.repeat(10);
-        for (expression, expected) in [
-            ("!GetAtt Old.Size", "Old has no attribute Size"),
-            ("!Select [2, !Ref List]", "no item with this index"),
-            ("!ImportValue other", "No export named other found"),
-            ("!Sub '${List}'", "Expected a string"),
-            ("!Join ['', ['{{resolve', ':ssm:x}}']]", "Dynamic references"),
-            ("{Effect: Deny, Principal: !Ref Skipped}", "[/Principal/Ref] This needs a value of"),
-            (&nested("!Sub ['${a}${a}${a}${a}${a}${a}${a}${a}', {a: ", "}]"), "expands to more"),
-            (&nested("!Join [xxxxxxxxxxxxxxxx, !Split [x, ", "]]"), "expands to more"),
-        ] {
-            let error = evaluate(expression).unwrap_err().to_string();
-            assert!(error.contains(expected), "{error}");
-        }
-    }
-}
+mod tests;

@@ -7,9 +7,24 @@ use serde_json::Value;
 
 use crate::template::budget::{Budget, VALUE_BYTES};
 use crate::template::error::{Result, invalid};
+use crate::template::evaluator::{UNKNOWN, is_unknown};
 
 /// The limit of AWS for `Fn::Cidr`.
 const BLOCKS_MAX: usize = 256;
+
+/// Returns the parts of an argument that a function has to know. It only passes the others on.
+pub(super) fn inspected<'a>(name: &str, argument: &'a Value) -> Vec<&'a Value> {
+    let unless_list = |value: &'a Value| Some(value).filter(|value| !value.is_array());
+    match name {
+        "Fn::Join" | "Fn::Select" => {
+            [&argument[0]].into_iter().chain(unless_list(&argument[1])).collect()
+        }
+        "Fn::Length" => unless_list(argument).into_iter().collect(),
+        "Fn::ToJsonString" => Vec::new(),
+        "Fn::FindInMap" => vec![&argument[0], &argument[1], &argument[2]],
+        _ => vec![argument],
+    }
+}
 
 pub(super) fn apply(name: &str, argument: &Value, budget: &mut Budget) -> Result<Value> {
     let (first, second) = (&argument[0], &argument[1]);
@@ -36,6 +51,12 @@ pub(super) fn apply(name: &str, argument: &Value, budget: &mut Budget) -> Result
             let item = list(second)?.get(number(first)?);
             budget.copy(item.ok_or_else(|| invalid("The list has no item with this index."))?)?
         }
+        "Fn::Length" => list(argument)?.len().into(),
+        "Fn::ToJsonString" if is_unknown(argument) => {
+            // The result must still show that it is unknown.
+            budget.copy(&argument.to_string().replace(r"\u0000", UNKNOWN).into())?
+        }
+        "Fn::ToJsonString" => budget.copy(&argument.to_string().into())?,
         "Fn::Cidr" => budget.copy(&cidr(argument)?)?,
         "Fn::Equals" if first.is_array() => (texts(first)? == texts(second)?).into(),
         "Fn::Equals" => (text(first)? == text(second)?).into(),
@@ -52,7 +73,7 @@ pub(super) fn apply(name: &str, argument: &Value, budget: &mut Budget) -> Result
             allowed.sort();
             texts(first)?.iter().all(|item| allowed.binary_search(item).is_ok()).into()
         }
-        _ => return Err(invalid("This function isn't supported.")),
+        _ => return Err(invalid("There is no such function.")),
     })
 }
 

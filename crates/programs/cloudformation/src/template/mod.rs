@@ -6,10 +6,15 @@ mod budget;
 mod document;
 pub(crate) mod error;
 pub(crate) mod evaluator;
+mod extensions;
 pub(crate) mod functions;
+pub(crate) mod missing;
 pub(crate) mod parameters;
 mod pattern;
 mod references;
+pub(crate) mod secrets;
+pub(crate) mod source;
+pub(crate) mod stack_outputs;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +24,14 @@ use serde_json::{Map, Value};
 
 use self::error::{Locate as _, Result, invalid};
 use self::parameters::Parameter;
-use self::references::{Reference, in_order, visit};
+use self::references::{FOR_EACH, Reference, in_order, visit};
 
 /// The limits of AWS.
 const RESOURCES_MAX: usize = 500;
 const ENTRIES_MAX: usize = 200;
 const NAME_BYTES_MAX: usize = 255;
+
+const NEEDS_EXTENSIONS: &str = "This needs Transform: AWS::LanguageExtensions in the template.";
 
 const PSEUDO_PARAMETERS: [&str; 8] = [
     "AWS::AccountId",
@@ -52,6 +59,7 @@ pub(crate) struct Template {
     /// The logical IDs, each after those that it needs.
     pub(crate) resource_order: Vec<String>,
     pub(crate) outputs: BTreeMap<String, OutputDefinition>,
+    has_extensions: bool,
 }
 
 /// An entry of `Resources`.
@@ -103,12 +111,29 @@ struct Assertion {
 }
 
 impl Template {
+    #[cfg(test)]
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        let Value::Object(sections) = document::parse(text)? else {
-            return Err(invalid("A template must be a map of sections."));
-        };
+        source::Source::parse(text)?.outline()
+    }
+
+    /// Returns whether this is the template of `cdk bootstrap`, or a customized copy of it.
+    pub(crate) fn is_cdk_bootstrap(&self) -> bool {
+        self.parameters.contains_key("Qualifier") && self.outputs.contains_key("BootstrapVersion")
+    }
+
+    /// Reads only the named sections, and checks no names.
+    fn with_sections(sections: &Map<String, Value>, names: &[&str]) -> Result<Self> {
         let mut template = Self::default();
-        for (name, section) in sections.into_iter().filter(|(_, section)| !section.is_null()) {
+        for (name, section) in sections.iter().filter(|(name, _)| names.contains(&name.as_str())) {
+            template.read_section(name, section.clone()).at(name)?;
+        }
+        Ok(template)
+    }
+
+    /// Reads all sections, in which no loop may be left.
+    fn check(sections: Map<String, Value>, has_extensions: bool) -> Result<Self> {
+        let mut template = Self { has_extensions, ..Self::default() };
+        for (name, section) in sections {
             template.read_section(&name, section).at(&name)?;
         }
         if template.resources.is_empty() {
@@ -143,9 +168,6 @@ impl Template {
             "Conditions" => self.conditions = typed(section)?,
             "Resources" => self.resources = entries(section, RESOURCES_MAX)?,
             "Outputs" => self.outputs = entries(section, ENTRIES_MAX)?,
-            "Transform" => {
-                return Err(invalid("This section isn't supported, so SAM templates don't work."));
-            }
             "Hooks" => return Err(invalid("This section isn't supported.")),
             _ => return Err(invalid("There is no such section.")),
         }
@@ -206,6 +228,7 @@ impl Template {
         visit(expression, &mut |reference| {
             match reference {
                 Reference::Condition(name) => _ = names.conditions.insert(name.to_owned()),
+                Reference::Extension => {}
                 Reference::Value(name) | Reference::Resource(name) => {
                     names.resources.extend(self.resources.get(name).map(|_| name.to_owned()));
                 }
@@ -217,6 +240,8 @@ impl Template {
 
     fn require(&self, reference: Reference<'_>) -> Result<()> {
         match reference {
+            Reference::Extension if self.has_extensions => Ok(()),
+            Reference::Extension => Err(invalid(NEEDS_EXTENSIONS)),
             Reference::Condition(name) if self.conditions.contains_key(name) => Ok(()),
             Reference::Condition(name) => Err(invalid(format!("Unresolved condition [{name}]"))),
             Reference::Value(name) if self.parameters.contains_key(name) => Ok(()),
@@ -258,6 +283,7 @@ fn entries<T: DeserializeOwned>(section: Value, count_max: usize) -> Result<BTre
         let is_valid = (1..=NAME_BYTES_MAX).contains(&name.len())
             && name.bytes().all(|byte| byte.is_ascii_alphanumeric());
         let value = match value {
+            _ if name.starts_with(FOR_EACH) => Err(invalid(NEEDS_EXTENSIONS)),
             _ if !is_valid => Err(invalid("A name must have 1 to 255 letters and digits.")),
             Value::Object(_) => typed(value),
             _ => Err(invalid("Expected a map.")),
@@ -288,7 +314,7 @@ mod tests {
             ("Properties: {P: !Sub '${X.Arn}'}}}", "/P/Fn::Sub] Unresolved resource"),
             ("Properties: {P: !If [X, a, b]}}}", "/P/Fn::If] Unresolved condition [X]"),
             ("Properties: {P: !Join [a]}}}", "/P/Fn::Join] This function has the wrong"),
-            ("Properties: {P: !Length []}}}", "/P/Fn::Length] This function isn't supported"),
+            ("Properties: {P: !Length []}}}", "/P/Fn::Length] This needs Transform: AWS::Lan"),
             ("Properties: {P: null}}}", "/Properties/P] 'null' values"),
             ("DependsOn: X}}", "[/Resources/A/DependsOn] Unresolved"),
             ("Propertis: {}}}", "[/Resources/A] unknown field `Propertis`"),
@@ -298,7 +324,10 @@ mod tests {
             ),
             ("}}\nConditions: {C: !Not [!Condition C]}", "between conditions: [C]"),
             ("}}\nOutputs: {O: {Value: !GetAtt X.Y}}", "[/Outputs/O/Value/Fn::GetAtt] Unres"),
-            ("}}\nTransform: AWS::Serverless-2016-10-31", "[/Transform] This section isn't"),
+            (
+                "}}\nTransform: AWS::Serverless-2016-10-31",
+                "[/Transform] Meridian doesn't deploy SAM",
+            ),
         ] {
             let error = Template::parse(&format!("Resources: {{A: {{Type: T, {rest}")).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");

@@ -79,7 +79,6 @@ pub(crate) fn is_bootstrap_parameter(name: &str) -> bool {
 pub(crate) fn bind(
     parameters: &BTreeMap<String, Parameter>,
     given: &BTreeMap<String, String>,
-    skips_unsupported: bool,
 ) -> Result<Arguments, ParameterError> {
     let unknown: Vec<_> =
         given.keys().filter(|it| !parameters.contains_key(*it)).cloned().collect();
@@ -93,32 +92,15 @@ pub(crate) fn bind(
             missing.push(name.clone());
             continue;
         };
-        let argument = parameter.bind(value, skips_unsupported, &mut steps_left);
+        let argument = parameter.bind(value, &mut steps_left);
         let invalid = |violation| ParameterError::Invalid { name: name.clone(), violation };
         arguments.insert(name.clone(), argument.map_err(invalid)?);
     }
     if missing.is_empty() { Ok(arguments) } else { Err(ParameterError::Missing(missing)) }
 }
 
-/// Shorter parts of a secret would also match ordinary words.
-const SECRET_WORD_BYTES_MIN: usize = 4;
-
-/// Removes the values with `NoEcho` from a message, and also their words, because a template can
-/// split a value and a message can cut it off.
-pub(crate) fn redact(arguments: &Arguments, message: &str) -> String {
-    let hidden = arguments.values().filter(|argument| argument.is_hidden);
-    let mut secrets: Vec<&str> = hidden.flat_map(Argument::items).collect();
-    let words = secrets.iter().flat_map(|secret| secret.split(|it: char| !it.is_alphanumeric()));
-    let words: Vec<&str> = words.filter(|word| word.len() >= SECRET_WORD_BYTES_MIN).collect();
-    secrets.extend(words);
-    secrets.retain(|secret| !secret.is_empty() && !HIDDEN.contains(secret));
-    // If one secret contains another, the longer one must go first.
-    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-    secrets.into_iter().fold(message.to_owned(), |text, secret| text.replace(secret, HIDDEN))
-}
-
 impl Argument {
-    fn items(&self) -> Vec<&str> {
+    pub(super) fn items(&self) -> Vec<&str> {
         if self.is_list {
             self.value.split(',').map(str::trim).collect()
         } else {
@@ -145,28 +127,19 @@ impl Parameter {
         self.no_echo.as_ref().is_some_and(|flag| !flag.0.eq_ignore_ascii_case("false"))
     }
 
-    fn bind(
-        &self,
-        value: &str,
-        skips_unsupported: bool,
-        steps_left: &mut usize,
-    ) -> Result<Argument, String> {
+    fn bind(&self, value: &str, steps_left: &mut usize) -> Result<Argument, String> {
         let type_name = self.type_name.as_str();
         let item_type = type_name.strip_prefix("List<").and_then(|it| it.strip_suffix('>'));
         let is_list = item_type.is_some() || type_name == "CommaDelimitedList";
         let item_type = item_type.unwrap_or(type_name);
-        let is_from_ssm = item_type.starts_with("AWS::SSM::");
+        let is_from_ssm = item_type.starts_with("AWS::SSM::Parameter::Value<");
         let resolved = match item_type {
             "String" | "Number" | "CommaDelimitedList" => None,
             "AWS::SSM::Parameter::Value<String>" if is_bootstrap_parameter(value) => {
                 Some(BOOTSTRAP_VERSION.to_owned())
             }
-            _ if skips_unsupported && is_from_ssm => None,
-            _ if is_from_ssm => {
-                return Err("refers to SSM, where Meridian has only the CDK's version".to_owned());
-            }
-            // These are IDs of resources such as subnets, which only skipped resources can use.
-            _ if skips_unsupported && item_type.starts_with("AWS::") => None,
+            // These are names of SSM parameters, or IDs of resources such as subnets.
+            _ if item_type.starts_with("AWS::") => None,
             _ => return Err(format!("has the type {type_name:.100}, which isn't supported")),
         };
         if value.len() > VALUE_BYTES_MAX {
@@ -225,7 +198,7 @@ mod tests {
     fn bind_one(definition: &str, value: &str) -> Result<Arguments, ParameterError> {
         let text = format!("Parameters: {{P: {{{definition}}}}}\nResources: {{A: {{Type: T}}}}");
         let given = BTreeMap::from([("P".to_owned(), value.to_owned())]);
-        bind(&Template::parse(&text).unwrap().parameters, &given, false)
+        bind(&Template::parse(&text).unwrap().parameters, &given)
     }
 
     #[test]
@@ -237,7 +210,7 @@ mod tests {
             ("Type: String, MinLength: 2, MaxLength: 2", "éé", "abc"),
             ("Type: String, AllowedValues: [true, 1]", "true", "2"),
             (r"Type: String, AllowedPattern: 'a|\d{2}'", "12", "a12"),
-            ("Type: 'AWS::SSM::Parameter::Value<String>'", "/cdk-bootstrap/x/version", "/other"),
+            ("Type: 'AWS::EC2::VPC::Id', AllowedPattern: 'vpc-(?!0).+'", "vpc-1", "vpc-0"),
         ] {
             assert!(bind_one(definition, good).is_ok(), "{definition}");
             assert!(bind_one(definition, bad).is_err(), "{definition}");
@@ -246,8 +219,8 @@ mod tests {
 
     #[test]
     fn a_constraint_description_does_not_hide_why_a_pattern_is_refused() {
-        let definition = "Type: String, AllowedPattern: '(?!b)a', ConstraintDescription: no b";
-        assert!(bind_one(definition, "a").err().unwrap().to_string().contains("look-around"));
+        let definition = "Type: String, AllowedPattern: '(?!b', ConstraintDescription: no b";
+        assert!(bind_one(definition, "a").err().unwrap().to_string().contains("is invalid"));
     }
 
     #[test]
@@ -257,18 +230,7 @@ mod tests {
         let text = format!(
             "Parameters: {{A: {definition}, B: {definition}}}\nResources: {{R: {{Type: T}}}}"
         );
-        let error =
-            bind(&Template::parse(&text).unwrap().parameters, &BTreeMap::new(), false).err();
+        let error = bind(&Template::parse(&text).unwrap().parameters, &BTreeMap::new()).err();
         assert!(matches!(error, Some(ParameterError::Invalid { name, .. }) if name == "B"));
-    }
-
-    #[test]
-    fn hidden_values_are_removed_from_messages() {
-        let arguments = bind_one("Type: CommaDelimitedList, NoEcho: true", "pin,pin-2,").unwrap();
-        assert_eq!(redact(&arguments, "not pin-2 or pin"), "not **** or ****");
-        let secret = format!("user:{}", "s".repeat(2_100));
-        let arguments = bind_one("Type: String, NoEcho: true", &secret).unwrap();
-        let cut_off = crate::template::error::invalid(format!("No user {secret}")).to_string();
-        assert_eq!(redact(&arguments, &cut_off), "Template format error: No **** ****:");
     }
 }

@@ -1,19 +1,17 @@
-//! A parameter's `AllowedPattern`. AWS uses Java's regular expressions, so a pattern is translated
-//! from Java, and refused where it would mean something else here.
+//! A parameter's `AllowedPattern`. AWS uses Java's regular expressions, so the escapes that mean
+//! something else here are translated first.
+//!
+//! Always true: the most work that a match can take is charged before it begins.
 
-use regex_automata::nfa::thompson::pikevm::PikeVM;
-use regex_automata::nfa::thompson::{NFA, WhichCaptures};
-use regex_syntax::ast::parse::ParserBuilder;
-use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetBinaryOpKind, Flag, FlagsItemKind};
-use regex_syntax::hir::translate::TranslatorBuilder;
-use regex_syntax::hir::{Hir, Look};
+use fancy_regex::{CompileError, Error, Expr, RegexBuilder};
 
-/// For all patterns of a template: the states of each automaton times the length of its input.
-pub(super) const MATCHING_STEPS_MAX: usize = 50_000_000;
+/// The work for all patterns of a template. Real matches take a small part of what they're charged.
+pub(super) const MATCHING_STEPS_MAX: usize = 500_000_000;
 const PATTERN_BYTES_MAX: usize = 1_024;
 const AUTOMATON_BYTES_MAX: usize = 4 << 20;
-/// Building the automaton takes stack space for each level.
-const NESTING_MAX: u32 = 48;
+/// Most matches backtrack a few times for each character. The others get a second attempt.
+const BACKTRACKS_PER_BYTE: usize = 4;
+const BACKTRACKS_MAX: usize = 100_000;
 /// What follows a backslash in a Java pattern, and its equivalent here.
 const JAVA_ESCAPES: &[(&str, &str)] = &[
     ("w", "[[:word:]]"),
@@ -22,11 +20,11 @@ const JAVA_ESCAPES: &[(&str, &str)] = &[
     ("D", "[[:^digit:]]"),
     ("s", "[[:space:]]"),
     ("S", "[[:^space:]]"),
+    ("h", r"[\t\p{Zs}]"),
+    ("H", r"[^\t\p{Zs}]"),
     ("v", r"[\n-\r\x85\x{2028}\x{2029}]"),
-    ("b", r"(?-u:\b)"),
-    ("B", r"(?-u:\B)"),
-    ("<", "<"),
-    (">", ">"),
+    ("<", r"\x3c"),
+    (">", r"\x3e"),
 ];
 /// Java writes these as `\p{Alnum}`.
 const POSIX_CLASSES: &[&str] = &[
@@ -36,12 +34,24 @@ const POSIX_CLASSES: &[&str] = &[
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PatternError {
-    #[error("has an AllowedPattern that is too complex")]
+    #[error("has an AllowedPattern that takes too much work to check")]
     TooComplex,
     #[error("has an AllowedPattern that is invalid, or that Meridian can't read: {0}")]
     Unreadable(String),
-    #[error("has an AllowedPattern with {0}, which Meridian doesn't support")]
-    Unsupported(&'static str),
+    #[error(r"has an AllowedPattern with [:class:], which AWS reads as letters; write \p{{Class}}")]
+    PosixClass,
+}
+
+impl From<Error> for PatternError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::CompileError(error) => match *error {
+                CompileError::InnerError(inner) if inner.size_limit().is_some() => Self::TooComplex,
+                other => Self::Unreadable(other.to_string()),
+            },
+            other => Self::Unreadable(other.to_string()),
+        }
+    }
 }
 
 /// Returns whether each of the `items` matches as a whole. Takes the work from `steps_left`.
@@ -50,51 +60,55 @@ pub(super) fn matches_all(
     items: &[&str],
     steps_left: &mut usize,
 ) -> Result<bool, PatternError> {
-    let mut spend = |steps| {
-        *steps_left = steps_left.checked_sub(steps).ok_or(PatternError::TooComplex)?;
-        Ok(())
-    };
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(PatternError::TooComplex);
     }
+    if POSIX_CLASSES.iter().any(|name| pattern.contains(&format!("[:{}:]", name.to_lowercase()))) {
+        return Err(PatternError::PosixClass);
+    }
     // A template can have at most 40,000 bytes of patterns, or 200 Unicode classes.
     let classes = pattern.matches(r"\p").count() + pattern.matches(r"\P").count();
-    spend((pattern.len() + 200 * classes) * (MATCHING_STEPS_MAX / 40_000))?;
-    let matcher = compile(pattern, items.iter().all(|item| item.is_ascii()))?;
-    let mut cache = matcher.create_cache();
-    for item in items {
-        // Building a state costs about as much as a hundred steps.
-        spend(matcher.get_nfa().states().len() * (item.len() + 100))?;
-        if !matcher.is_match(&mut cache, *item) {
-            return Ok(false);
+    spend(steps_left, (pattern.len() + 200 * classes) * (MATCHING_STEPS_MAX / 40_000))?;
+
+    let translated = from_java(pattern);
+    let length = items.iter().map(|item| item.len() + 1).max().unwrap_or_default();
+    let step_cost = cost_of_step(&Expr::parse_tree(&translated)?.expr, length);
+    for backtracks in [BACKTRACKS_PER_BYTE * length, BACKTRACKS_MAX] {
+        spend(steps_left, step_cost.saturating_mul((length + backtracks) * items.len()))?;
+        let regex = RegexBuilder::new(&format!(r"\A(?:{translated})\z"))
+            .crlf(true)
+            .delegate_size_limit(AUTOMATON_BYTES_MAX)
+            .backtrack_limit(backtracks)
+            .build()?;
+        let matches: Result<Vec<bool>, _> =
+            items.iter().map(|item| regex.is_match(*item)).collect();
+        if let Ok(matches) = matches {
+            return Ok(!matches.contains(&false));
         }
     }
-    Ok(true)
+    Err(PatternError::TooComplex)
 }
 
-fn compile(pattern: &str, is_for_ascii: bool) -> Result<PikeVM, PatternError> {
-    if POSIX_CLASSES.iter().any(|name| pattern.contains(&format!("[:{}:]", name.to_lowercase()))) {
-        return Err(PatternError::Unsupported(r"[:class:] in place of Java's \p{Class}"));
+fn spend(steps_left: &mut usize, steps: usize) -> Result<(), PatternError> {
+    *steps_left = steps_left.checked_sub(steps).ok_or(PatternError::TooComplex)?;
+    Ok(())
+}
+
+/// Returns the most work between two characters or two backtracks, for a value of this length. The
+/// library counts only the backtracks, although a lookaround can read the whole value each time.
+fn cost_of_step(expression: &Expr, length: usize) -> usize {
+    let parts = expression.children_iter().map(|part| cost_of_step(part, length));
+    let inner = parts.fold(0, usize::saturating_add).max(1);
+    match expression {
+        Expr::LookAround(..) | Expr::AtomicGroup(_) | Expr::Backref { .. } => {
+            inner.saturating_mul(length)
+        }
+        Expr::Repeat { lo, hi: usize::MAX, .. } => inner.saturating_mul(*lo.max(&1)),
+        Expr::Repeat { lo, hi, .. } => inner.saturating_mul(length.min(*hi).max(*lo).max(1)),
+        // Java has neither, and their work has no such bound.
+        Expr::SubroutineCall(_) | Expr::Absent(_) => usize::MAX,
+        _ => inner,
     }
-    let text = from_java(pattern);
-    let parsed = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(&text);
-    let parsed = parsed.map_err(|error| PatternError::Unreadable(error.kind().to_string()))?;
-    // Folding the case of Unicode classes takes seconds, so such patterns match bytes instead.
-    let is_unicode = !ast::visit(&parsed, Inspection::default())?.ignores_case;
-    if !is_unicode && !is_for_ascii {
-        return Err(PatternError::Unsupported("the flag i for a value beyond ASCII"));
-    }
-    let mut translator =
-        TranslatorBuilder::new().unicode(is_unicode).utf8(is_unicode).crlf(true).build();
-    let inner = translator.translate(&text, &parsed);
-    let inner = inner.map_err(|error| PatternError::Unreadable(error.kind().to_string()))?;
-    let whole = Hir::concat(vec![Hir::look(Look::Start), inner, Hir::look(Look::End)]);
-    let config = NFA::config()
-        .utf8(is_unicode)
-        .which_captures(WhichCaptures::Implicit)
-        .nfa_size_limit(Some(AUTOMATON_BYTES_MAX));
-    let automaton = NFA::compiler().configure(config).build_from_hir(&whole);
-    automaton.and_then(PikeVM::new_from_nfa).map_err(|_| PatternError::TooComplex)
 }
 
 /// Gives escapes the meaning that they have in Java. The Unicode classes would accept other values,
@@ -104,10 +118,15 @@ fn from_java(pattern: &str) -> String {
     let mut rest = pattern;
     while let Some((before, escape)) = rest.split_once('\\') {
         let (equivalent, after) = translate_escape(escape);
-        translated.extend([before, &equivalent]);
+        translated.extend([without_set_operators(before), equivalent]);
         rest = after;
     }
-    translated + rest
+    translated + &without_set_operators(rest)
+}
+
+/// In Java, these pairs are ordinary characters in a class too.
+fn without_set_operators(text: &str) -> String {
+    text.replace("--", r"-\x2d").replace("~~", r"~\x7e")
 }
 
 /// Takes the text after a backslash. Returns the equivalent of its escape, and what follows that.
@@ -122,52 +141,11 @@ fn translate_escape(text: &str) -> (String, &str) {
     match (letter, named.filter(|(name, _)| POSIX_CLASSES.contains(name))) {
         ("p", Some((name, rest))) => (format!("[[:{}:]]", name.to_lowercase()), rest),
         ("P", Some((name, rest))) => (format!("[[:^{}:]]", name.to_lowercase()), rest),
+        ("Q", _) => {
+            let (quoted, rest) = rest.split_once(r"\E").unwrap_or((rest, ""));
+            (fancy_regex::escape(quoted).into_owned(), rest)
+        }
         _ => (format!(r"\{letter}"), rest),
-    }
-}
-
-/// Refuses the syntax that Java reads differently.
-#[derive(Default)]
-struct Inspection {
-    ignores_case: bool,
-}
-
-impl ast::Visitor for Inspection {
-    type Output = Self;
-    type Err = PatternError;
-
-    fn finish(self) -> Result<Self, PatternError> {
-        Ok(self)
-    }
-
-    fn visit_pre(&mut self, node: &Ast) -> Result<(), PatternError> {
-        let flags = match node {
-            Ast::Repetition(outer) if matches!(*outer.ast, Ast::Repetition(_)) => {
-                return Err(PatternError::Unsupported("a possessive or repeated quantifier"));
-            }
-            Ast::Flags(setting) => Some(&setting.flags),
-            Ast::Group(group) => group.flags(),
-            _ => None,
-        };
-        let Some(flags) = flags else { return Ok(()) };
-        // Turning a flag off is harmless.
-        for item in flags.items.iter().take_while(|item| !item.kind.is_negation()) {
-            match item.kind {
-                FlagsItemKind::Flag(Flag::CaseInsensitive) => self.ignores_case = true,
-                FlagsItemKind::Flag(Flag::MultiLine | Flag::DotMatchesNewLine) => {}
-                _ => return Err(PatternError::Unsupported("a flag other than i, m and s")),
-            }
-        }
-        Ok(())
-    }
-
-    fn visit_class_set_binary_op_pre(&mut self, op: &ClassSetBinaryOp) -> Result<(), PatternError> {
-        match op.kind {
-            ClassSetBinaryOpKind::Intersection => Ok(()),
-            ClassSetBinaryOpKind::Difference | ClassSetBinaryOpKind::SymmetricDifference => {
-                Err(PatternError::Unsupported("-- or ~~ in a class"))
-            }
-        }
     }
 }
 
@@ -190,6 +168,11 @@ mod tests {
             (".+", "aé", "a\rb"),
             ("(?i)[^a]b", "cB", "Ab"),
             (r"\(?ext\)?\d", "ext1", "EXT1"),
+            ("^(?!aws/)[a-z/]+$", "own/key", "aws/key"),
+            (r"(?=.*\d)(?!.*--)[\w-]{3,63}(?<!-)", "a-1", "a1-"),
+            (r"^((?!aws).)*$", &"a".repeat(1_000), "laws"),
+            (r"(\w)\1a*+b", "xxaab", "xyaab"),
+            (r"\Qa.b\E[+--]", "a.b,", "axb,"),
         ] {
             assert_eq!(
                 (check(pattern, good), check(pattern, bad)),
@@ -200,19 +183,27 @@ mod tests {
     }
 
     #[test]
-    fn what_java_reads_differently_is_refused() {
-        for pattern in ["[[:alnum:]]", "a*+a", r"[\w--]", "(?U)a", "(?iu)a", "(?x:a)", "(?i)."] {
-            assert!(matches!(check(pattern, "é"), Err(PatternError::Unsupported(_))), "{pattern}");
+    fn invalid_patterns_are_refused() {
+        assert_eq!(check("[[:alnum:]]", "a"), Err(PatternError::PosixClass));
+        for pattern in ["a)|(b".to_owned(), "(a|".repeat(80) + &")*".repeat(80)] {
+            assert!(matches!(check(&pattern, "a"), Err(PatternError::Unreadable(_))), "{pattern}");
         }
     }
 
     #[test]
     fn expensive_patterns_are_refused() {
-        assert_eq!(check("((a*){999}){999}", "a"), Err(PatternError::TooComplex));
-        let nested = |levels| "(a|".repeat(levels) + &")*".repeat(levels);
-        assert_eq!(check(&nested(15), "a"), Ok(true));
-        for pattern in [nested(80), format!("a{}", "*".repeat(200)), r"(?i)\p{Any}".to_owned()] {
-            assert!(matches!(check(&pattern, "a"), Err(PatternError::Unreadable(_))), "{pattern}");
+        for (pattern, length) in [
+            ("((a*){999}){999}", 1),
+            (r"(a|aa|(?=a)a)+(?=b)", 100),
+            ("((?=((?=((?=.*).)*).)*).)*", 4_000),
+            ("(((?=a){999}){999}){999}a", 1),
+            (r"(a\g<1>?\g<1>?)", 1),
+        ] {
+            assert_eq!(
+                check(pattern, &"a".repeat(length)),
+                Err(PatternError::TooComplex),
+                "{pattern}"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::template::error::{Locate as _, Result, invalid};
 
 /// Each function, with the least and the most items that its list of arguments can have.
-const FUNCTIONS: [(&str, usize, usize); 19] = [
+const FUNCTIONS: [(&str, usize, usize); 26] = [
     ("Ref", 0, 0),
     ("Fn::And", 1, 10),
     ("Fn::Base64", 0, 0),
@@ -18,18 +18,28 @@ const FUNCTIONS: [(&str, usize, usize); 19] = [
     ("Fn::EachMemberEquals", 2, 2),
     ("Fn::EachMemberIn", 2, 2),
     ("Fn::Equals", 2, 2),
-    ("Fn::FindInMap", 3, 3),
+    ("Fn::FindInMap", 3, 4),
     ("Fn::GetAZs", 0, 0),
     ("Fn::GetAtt", 0, 2),
+    ("Fn::GetStackOutput", 0, 0),
     ("Fn::If", 3, 3),
     ("Fn::ImportValue", 0, 0),
     ("Fn::Join", 2, 2),
+    ("Fn::Length", 0, usize::MAX),
     ("Fn::Not", 1, 1),
     ("Fn::Or", 1, 10),
+    ("Fn::RefAll", 0, 0),
     ("Fn::Select", 2, 2),
     ("Fn::Split", 2, 2),
     ("Fn::Sub", 0, 2),
+    ("Fn::ToJsonString", 0, usize::MAX),
+    ("Fn::Transform", 0, 0),
+    ("Fn::ValueOf", 2, 2),
+    ("Fn::ValueOfAll", 2, 2),
 ];
+
+/// The beginning of the key of a loop.
+pub(super) const FOR_EACH: &str = "Fn::ForEach::";
 
 /// A name in an expression.
 #[derive(Clone, Copy)]
@@ -39,6 +49,8 @@ pub(super) enum Reference<'a> {
     /// A resource whose attribute is read.
     Resource(&'a str),
     Condition(&'a str),
+    /// A function that only `AWS::LanguageExtensions` has.
+    Extension,
 }
 
 /// A part of the string in `Fn::Sub`.
@@ -68,6 +80,9 @@ pub(super) fn visit<'a>(
             items.iter().enumerate().try_for_each(|(index, item)| visit(item, found).at(index))
         }
         Value::Object(fields) => fields.iter().try_for_each(|(key, field)| {
+            if key.starts_with(FOR_EACH) {
+                return found(Reference::Extension).at(key);
+            }
             if key.starts_with("Fn::") {
                 return Err(invalid(format!("{key} must be the only key of its map.")));
             }
@@ -85,8 +100,11 @@ fn visit_call<'a>(
     if let ("Condition", Some(condition)) = (name, argument.as_str()) {
         return found(Reference::Condition(condition));
     }
+    if name.starts_with(FOR_EACH) {
+        return found(Reference::Extension);
+    }
     let function = FUNCTIONS.iter().find(|(known, ..)| *known == name);
-    let (_, least, most) = function.ok_or_else(|| invalid("This function isn't supported."))?;
+    let (_, least, most) = function.ok_or_else(|| invalid("There is no such function."))?;
     let count = argument.as_array().map_or(0, Vec::len);
     if !(*least..=*most).contains(&count) {
         return Err(invalid("This function has the wrong number of arguments."));
@@ -96,6 +114,8 @@ fn visit_call<'a>(
         "Ref" => return found(Reference::Value(text(argument)?)),
         "Fn::GetAtt" => found(Reference::Resource(attribute_of(argument)?.0))?,
         "Fn::If" => found(Reference::Condition(text(&argument[0])?))?,
+        "Fn::Length" | "Fn::ToJsonString" => found(Reference::Extension)?,
+        "Fn::FindInMap" if count == 4 => found(Reference::Extension)?,
         "Fn::Sub" => {
             for piece in pieces(argument)? {
                 let Piece::Variable(variable) = piece else { continue };

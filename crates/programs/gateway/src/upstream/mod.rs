@@ -148,7 +148,10 @@ impl Upstream {
             Side::Either(service) if service.issues_credentials() => {
                 self.ask_for_credentials(sender, parts, body).await
             }
-            Side::Emulator if parts.uri.path() == HEALTH_PATH && parts.method == Method::GET => {
+            Side::Emulator
+                if parts.uri.path() == HEALTH_PATH
+                    && matches!(parts.method, Method::GET | Method::HEAD) =>
+            {
                 self.ask_for_health(sender, parts).await
             }
             Side::Meridian | Side::Emulator | Side::Either(_) => {
@@ -281,7 +284,8 @@ impl Upstream {
         if response.status().is_server_error() {
             return Ok(response.map(|body| streamed(Full::new(body))));
         }
-        Ok(health::page(response.body()).map(streamed))
+        let serves_stacks = !self.services.contains(&SharedService::Cloudformation);
+        Ok(health::page(response.body(), serves_stacks).map(streamed))
     }
 
     fn error_response(&self, parts: &Parts, failure: &Failure) -> Response<StreamedBody> {

@@ -7,8 +7,8 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress};
 use meridian_aws_protocol::sigv4::{SignatureError, claimed_scope};
-use meridian_identity::CallContext;
 use meridian_identity::delegation::{Action, Grant, Question, StackSession, claimed_credentials};
+use meridian_identity::{CallContext, ClaimedCredentials};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_monitoring::TagFacts;
 
@@ -36,8 +36,10 @@ impl ConsoleBackend {
                 return Err(ServiceError::new(ErrorCode::UnsupportedOperation, ONLY_FOR_TESTS));
             }
             let account = context.caller.account;
-            let Question::Authorize(action) = question else {
-                return Ok(Grant { account, session: None });
+            let (action, is_recorded) = match question {
+                Question::Identify => return Ok(Grant { account, session: None }),
+                Question::Authorize(action) => (action, true),
+                Question::Try(action) => (action, false),
             };
             self.node.await_service(ErrorCode::ServiceUnavailable).await?;
             self.node.check_trail()?;
@@ -45,12 +47,40 @@ impl ConsoleBackend {
             self.iam.await_first_use(&context.caller).await?;
             self.node.await_current_state().await?;
             let parts = context.signed.as_ref().ok_or_else(ServiceError::internal)?.parts()?;
-            let session = self.allow_action(&context, &action).and_then(|()| {
-                action.needs_session.then(|| self.open_stack_session(&parts)).transpose()
-            });
-            self.record_action(&context, &parts, &action, session.as_ref().err()).await?;
+            let session = self.decide(&context, &parts, &action);
+            if is_recorded {
+                self.record_action(&context, &parts, &action, session.as_ref().err()).await?;
+            }
             Ok(Grant { account, session: session? })
         })
+    }
+
+    /// Authorizes an action, and returns the session for it if it needs one.
+    fn decide(
+        &self,
+        context: &CallContext,
+        parts: &Parts,
+        action: &Action,
+    ) -> Result<Option<StackSession>, ServiceError> {
+        self.allow_action(context, action)?;
+        let stack = action.permissions.first().map_or("*", |(_, stack)| stack);
+        let of_role = match &action.role {
+            Some(role) => self.iam.assume_for_stack(context, role, stack)?,
+            None => None,
+        };
+        if !action.needs_session {
+            return Ok(None);
+        }
+        let region = &self.node.group().name().region;
+        let claimed = match &of_role {
+            Some(role) => ClaimedCredentials {
+                access_key_id: &role.access_key_id,
+                session_token: Some(&role.session_token),
+                region,
+            },
+            None => claimed_credentials(parts, region).ok_or_else(ServiceError::internal)?,
+        };
+        self.open_stack_session(claimed).map(Some)
     }
 
     fn allow_action(&self, context: &CallContext, action: &Action) -> Result<(), ServiceError> {
@@ -70,19 +100,21 @@ impl ConsoleBackend {
         self.iam.allow_in_account(context, "cloudformation:UntagResource", stack, removal)
     }
 
-    fn open_stack_session(&self, parts: &Parts) -> Result<StackSession, ServiceError> {
-        let region = &self.node.group().name().region;
-        let claimed = claimed_credentials(parts, region).ok_or_else(ServiceError::internal)?;
+    fn open_stack_session(
+        &self,
+        claimed: ClaimedCredentials<'_>,
+    ) -> Result<StackSession, ServiceError> {
         let (id, token) = (claimed.access_key_id, claimed.session_token);
-        if self.node.configured_credentials().danger_unverified_caller(claimed).is_some() {
-            // No node checks this caller's signatures, so any secret will do.
-            let token = token.map(str::to_owned);
-            return Ok(StackSession { access_key_id: id.to_owned(), secret: id.to_owned(), token });
-        }
-        let key = self.authenticator.look_up(|lookup| lookup.any_access_key(id, token));
-        let key = key.map_err(SignatureError::from)?;
-        let token = token.and_then(|token| STANDARD.decode(token).ok());
-        let credentials = Source::Credentials(id.to_owned(), token, digest(&key.secret));
+        let is_unverified =
+            self.node.configured_credentials().danger_unverified_caller(claimed).is_some();
+        let credentials = if is_unverified {
+            Source::Unverified(id.to_owned(), token.map(str::to_owned))
+        } else {
+            let key = self.authenticator.look_up(|lookup| lookup.any_access_key(id, token));
+            let key = key.map_err(SignatureError::from)?;
+            let token = token.and_then(|token| STANDARD.decode(token).ok());
+            Source::Credentials(id.to_owned(), token, digest(&key.secret))
+        };
         let session = self.open_console(Source::Stack(Box::new(credentials)))?;
         Ok(StackSession {
             access_key_id: session.access_key_id,

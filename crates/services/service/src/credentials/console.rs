@@ -37,6 +37,8 @@ pub(crate) enum Source {
     Principal(String),
     /// The credentials of a request to CloudFormation, for which a stack acts.
     Stack(Box<Source>),
+    /// An access key ID and a session token that a cluster for tests accepts without a signature.
+    Unverified(String, Option<String>),
 }
 
 /// The content of a token.
@@ -146,6 +148,11 @@ impl Lookup<'_> {
                 console.and_then(|console| represented_caller(self.state, &console, arn))
             }
             Source::Principal(_) => None,
+            Source::Unverified(access_key_id, token) => {
+                let (session_token, region) = (token.as_deref(), self.state.region());
+                let claimed = ClaimedCredentials { access_key_id, session_token, region };
+                self.configured.danger_unverified_caller(claimed).as_deref().cloned()
+            }
             Source::Stack(source) => Some(self.caller_of(source, session_id)?),
         };
         found.ok_or(CredentialFault::Unrecognized)

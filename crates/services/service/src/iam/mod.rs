@@ -40,6 +40,7 @@ mod service_linked_roles;
 mod session_keys;
 mod sessions;
 mod simulation;
+mod stack_roles;
 mod tags;
 mod web_identity;
 

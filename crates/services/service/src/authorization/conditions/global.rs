@@ -145,7 +145,7 @@ impl<'a> Global<'a> {
     /// service calls for itself, `aws:CalledVia` only if it calls on behalf of the caller.
     fn of_service(&self, name: &str) -> Option<ContextValue<'a>> {
         match name {
-            "viaawsservice" => Some(boolean(self.call_for_caller().is_some())),
+            "viaawsservice" => Some(boolean(self.service_for_caller().is_some())),
             "viaawsmcpservice" => Some(boolean(false)),
             "calledvia" => some_of(self.called_via()),
             "calledviafirst" => self.called_via().next().map(one),
@@ -160,24 +160,24 @@ impl<'a> Global<'a> {
 
     /// The service that calls on behalf of the caller, by its name in this Region.
     pub(crate) fn via_service(&self) -> Option<Cow<'a, str>> {
-        let call = self.call_for_caller()?;
-        Some(match call.service.strip_suffix(SERVICE_SUFFIX) {
+        let name = self.service_for_caller()?;
+        Some(match name.strip_suffix(SERVICE_SUFFIX) {
             Some(service) if !service.contains('.') => {
                 Cow::Owned(format!("{service}.{}{SERVICE_SUFFIX}", self.state.region()))
             }
-            _ => Cow::Borrowed(&call.service),
+            _ => Cow::Borrowed(name),
         })
     }
 
     /// The services through which the request came, in the order of the calls.
     fn called_via(&self) -> impl Iterator<Item = &'a str> {
-        let services = |call: &'a ServiceCall| call.earlier_services.iter().chain([&call.service]);
-        self.call_for_caller().into_iter().flat_map(services).map(String::as_str)
+        let earlier = self.caller().service_call.iter().flat_map(|call| &call.earlier_services);
+        earlier.map(String::as_str).chain(self.service_for_caller())
     }
 
-    /// The call of a service on behalf of the caller, if it is one.
-    fn call_for_caller(&self) -> Option<&'a ServiceCall> {
-        self.caller().service_call.as_ref().filter(|_| self.is_of_account())
+    /// The service that calls on behalf of the caller, if one does.
+    fn service_for_caller(&self) -> Option<&'a str> {
+        self.caller().invoked_by().filter(|_| self.is_of_account())
     }
 
     /// The caller of the request.
