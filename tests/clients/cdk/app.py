@@ -1,4 +1,4 @@
-"""A CDK application with a multi-Region key in one stack, and its replica in another."""
+"""A CDK application in three stacks: a multi-Region key, a role that uses it, and its replica."""
 
 import os
 
@@ -15,9 +15,8 @@ def stack(name, region):
     return cdk.Stack(app, name, env=environment)
 
 
-primary = stack("Primary", "us-east-1")
 key = kms.Key(
-    primary,
+    stack("Primary", "us-east-1"),
     "Key",
     multi_region=True,
     enable_key_rotation=True,
@@ -25,8 +24,9 @@ key = kms.Key(
     description=purpose,
     removal_policy=cdk.RemovalPolicy.DESTROY,
 )
-key.grant_decrypt(iam.Role(primary, "Reader", assumed_by=iam.AccountRootPrincipal()))
-cdk.CfnOutput(primary, "KeyArn", value=key.key_arn)
+
+service = stack("Service", "us-east-1")
+key.grant_encrypt(iam.Role(service, "Writer", role_name="writer", assumed_by=iam.AccountRootPrincipal()))
 
 replica = stack("Replica", "eu-west-1")
 everything = iam.PolicyStatement(
@@ -35,7 +35,7 @@ everything = iam.PolicyStatement(
 replica_key = kms.CfnReplicaKey(
     replica,
     "Key",
-    primary_key_arn=cdk.CfnParameter(replica, "PrimaryKeyArn").value_as_string,
+    primary_key_arn=key.key_arn,
     key_policy=iam.PolicyDocument(statements=[everything]),
     description=purpose,
 )

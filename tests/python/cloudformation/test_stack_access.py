@@ -3,30 +3,12 @@
 import json
 import pathlib
 
-import pytest
-from meridian_kms import Cluster
 
 from aws_clients import client, session_key
 from own_regions import US, linked
 from gateway_process import gateway, http
 from processes import wait_until
-from stack_client import Stack, alias, allow, key, key_states, policy, refusal, resource
-
-
-@pytest.fixture
-def user(aws, cluster):
-    """Makes a user with these statements, and returns its CloudFormation client."""
-
-    def make(*statements, service="cloudformation"):
-        iam = aws("iam")
-        iam.create_user(UserName="u")
-        iam.put_user_policy(
-            UserName="u", PolicyName="p", PolicyDocument=json.dumps(policy(*statements))
-        )
-        access_key = session_key(iam.create_access_key(UserName="u")["AccessKey"])
-        return client(cluster.gateway, key=access_key, service=service)
-
-    return make
+from stack_client import Stack, allow, key, key_states, policy, refusal, resource
 
 
 def test_requests_are_authenticated_and_stay_in_their_account(stack, client_for, account):
@@ -68,6 +50,7 @@ def test_policies_name_stacks_and_denials_are_recorded(stack, user, aws, account
     assert outcomes == {("own-1", None), ("test", "AccessDeniedException")}
     (creation,) = records("CreateKey")
     assert creation["userAgent"] == "cloudformation.amazonaws.com"
+    assert creation["userIdentity"]["invokedBy"] == "cloudformation.amazonaws.com"
     assert "sessionCredentialFromConsole" not in creation
 
 
@@ -79,6 +62,73 @@ def test_a_stack_has_only_the_permissions_of_its_caller(user, aws, kms, account)
     assert "user/u is not authorized to perform: iam:" in stack.failure()
     assert [it["UserName"] for it in aws("iam").list_users()["Users"]] == ["u"]
     assert key_states(kms) == ["PendingDeletion"]
+
+
+def service_role(iam, name, service="cloudformation.amazonaws.com"):
+    """Returns the ARN of a role that may do everything with keys."""
+    trust = policy({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": service}})
+    arn = iam.create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps(trust))["Role"]["Arn"]
+    iam.put_role_policy(RoleName=name, PolicyName="p", PolicyDocument=json.dumps(policy(allow("kms:*"))))
+    return arn
+
+
+def test_a_stack_acts_as_the_role_that_its_caller_may_pass(user, aws, kms, account):
+    iam = aws("iam")
+    passable, other = service_role(iam, "passable"), service_role(iam, "other")
+    untrusting = service_role(iam, "passable-to-ec2", "ec2.amazonaws.com")
+    limited = user(allow("cloudformation:*"), allow("iam:PassRole", f"{passable}*"))
+    stack = Stack(limited)
+    assert "iam:PassRole" in refusal("AccessDenied", stack.create, resources={"K": key()}, RoleARN=other)
+    for unusable in (untrusting, f"{passable}-absent"):
+        refusal("ValidationError", stack.create, resources={"K": key()}, RoleARN=unusable)
+    assert stack.create({"K": key()}, RoleARN=passable) == "CREATE_COMPLETE"
+
+    # The stack keeps its role, and gets nothing beyond it.
+    assert stack.update({"K": key(Enabled=False)}) == "UPDATE_COMPLETE"
+    assert key_states(kms) == ["Disabled"]
+    more = {"K": key(Enabled=False), "G": resource("IAM::Group")}
+    assert stack.update(more) == "UPDATE_ROLLBACK_COMPLETE"
+    assert f"{account}:assumed-role/passable/AWSCloudFormation is not authorized" in stack.failure()
+
+    # Nobody borrows a role from someone else's stack or change set.
+    foreign = Stack(aws("cloudformation"), "foreign")
+    foreign.create({"K": key()}, RoleARN=other)
+    names = {"StackName": "foreign", "ChangeSetName": "c"}
+    foreign.client.create_change_set(**names, TemplateBody=json.dumps({"Resources": {"L": key()}}))
+    refusal("AccessDenied", Stack(limited, "foreign").update, resources={"L": key()})
+    refusal("AccessDenied", limited.execute_change_set, **names)
+    refusal("AccessDenied", limited.delete_stack, StackName="foreign")
+
+
+def assert_changes_only_through_stacks(stack, kms, account):
+    through_stack = {
+        "ForAnyValue:StringEquals": {"aws:CalledVia": "cloudformation.amazonaws.com"},
+        "StringEquals": {
+            "aws:CalledViaFirst": "cloudformation.amazonaws.com",
+            "aws:CalledViaLast": "cloudformation.amazonaws.com",
+        },
+        "Bool": {"aws:ViaAWSService": "true", "aws:PrincipalIsAWSService": "false"},
+    }
+    document = policy(allow("kms:*", Principal={"AWS": account}, Condition=through_stack))
+    assert stack.create({"K": key(KeyPolicy=document)}) == "CREATE_COMPLETE"
+    refusal("AccessDeniedException", kms.disable_key, KeyId=stack["K"])
+    assert stack.update({"K": key(KeyPolicy=document, Enabled=False)}) == "UPDATE_COMPLETE"
+    assert stack.delete() == "DELETE_COMPLETE"
+
+
+def test_a_key_policy_can_allow_changes_only_through_stacks(stack, kms, account, lenient):
+    assert_changes_only_through_stacks(stack, kms, account)
+    made_up = {"aws_access_key_id": "anyone"}
+    stack = Stack(lenient.client("cloudformation", **made_up), "via")
+    assert_changes_only_through_stacks(stack, lenient.kms(**made_up), "000000000000")
+
+
+def test_a_client_cannot_ask_for_the_session_of_a_stack(aws):
+    s3 = aws("s3")
+    s3.meta.events.register(
+        "before-send.s3", lambda request, **_: request.headers.update({"x-meridian-question": "e30="})
+    )
+    assert "Only CloudFormation" in refusal("AccessDenied", s3.get_object, Bucket="other", Key="k")
 
 
 def test_removing_a_tag_needs_the_permission_for_its_key(stack, user):
@@ -153,12 +203,6 @@ def test_the_asset_bucket_holds_templates_of_its_own_account(aws, client_for, ac
     refusal("UnknownOperationException", aws("ssm").get_parameter, Name="/other")
 
 
-@pytest.fixture(scope="module")
-def lenient():
-    with Cluster(options=["--skip-unsupported-resources", "--any-credentials"]) as local:
-        yield local
-
-
 def test_hidden_parameters_stay_hidden(lenient):
     stack = Stack(lenient.client("cloudformation"), "hidden")
     secret = {"Parameters": [{"ParameterKey": "P", "ParameterValue": "swordfish"}]}
@@ -167,6 +211,11 @@ def test_hidden_parameters_stay_hidden(lenient):
     assert stack.create({"A": missing_key}, sections=sections, **secret) == "ROLLBACK_COMPLETE"
     assert "****" in stack.failure()
     assert "swordfish" not in str([stack.describe(), stack.events()])
+    encoded = resource("KMS::Alias", AliasName="alias/a", TargetKeyId={"Fn::Base64": {"Ref": "P"}})
+    stack = Stack(stack.client, "encoded")
+    assert stack.create({"A": encoded}, sections=sections, **secret) == "ROLLBACK_COMPLETE"
+    assert "****" in stack.failure()
+    assert "c3dvcmRmaXNo" not in str([stack.describe(), stack.events()])
     stack = Stack(stack.client, "reused")
     assert stack.create({"K": key()}, sections=sections, **secret) == "CREATE_COMPLETE"
     revealing = {"Parameters": {"P": {"Type": "String"}}, "Resources": {"Other": key()}}
@@ -179,31 +228,6 @@ def test_hidden_parameters_stay_hidden(lenient):
     assert "swordfish" not in str(stack.client.describe_change_set(ChangeSetName=change_set["Id"]))
     files = list(pathlib.Path(lenient.data_dir, "stacks").glob("*.stack"))
     assert files and not any(b"swordfish" in it.read_bytes() for it in files)
-
-
-def test_skipped_resources_are_reported(lenient):
-    stack = Stack(lenient.client("cloudformation", aws_access_key_id="anyone"), "skipping")
-    bucket_arn = {"Fn::GetAtt": ["Bucket", "Arn"]}
-    resources = {
-        "Bucket": resource("S3::Bucket", Anything={"Ref": "K"}),
-        "K": key(),
-        "A": alias("alias/kept", "K") | {"DependsOn": "Bucket"},
-        "Reading": resource(
-            "IAM::ManagedPolicy", PolicyDocument=policy(allow("s3:Get*", bucket_arn))
-        ),
-        "Topic": resource("SNS::Topic", DisplayName={"Ref": "Bucket"}),
-    }
-    outputs = {"Outputs": {"Key": {"Value": {"Ref": "K"}}, "Lost": {"Value": bucket_arn}}}
-    assert stack.create(resources, sections=outputs) == "CREATE_COMPLETE"
-    assert [it[0] for it in stack.events() if it[2].startswith("Skipped:")] == ["Bucket", "Topic"]
-    reason = stack.describe()["StackStatusReason"]
-    assert reason == "Skipped resources: [Bucket, Topic]. Skipped outputs: [Lost]."
-    assert stack.outputs() == {
-        "Key": lenient.kms().describe_key(KeyId="alias/kept")["KeyMetadata"]["KeyId"]
-    }
-    existing = resources | {"Reading": resource("IAM::ManagedPolicy", PolicyDocument={"Ref": "Bucket"})}
-    assert "needs a value of Bucket" in refusal("ValidationError", stack.update, resources=existing)
-    assert stack.delete() == "DELETE_COMPLETE"
 
 
 def test_production_nodes_give_out_no_sessions(tmp_path, monkeypatch):

@@ -240,7 +240,7 @@ def test_a_change_set_shows_its_changes_and_makes_none(stack, kms):
         ({"Z": resource("IAM::User")}, {"Capabilities": []}, "Requires capabilities"),
         ({}, {"Parameters": [{"ParameterKey": "P", "ParameterValue": ""}]}, "[P] do not exist"),
         ({}, {"NotificationARNs": ["arn"]}, "doesn't support the parameter NotificationARNs"),
-        ({}, {"RoleARN": "arn:aws:iam::000000000000:role/admin"}, "doesn't support RoleARN"),
+        ({}, {"RoleARN": "arn:aws:iam::000000000000:role/admin"}, "cannot be assumed"),
     ],
 )
 def test_mistakes_are_refused_before_anything_is_created(stack, kms, resources, options, message):

@@ -169,6 +169,56 @@ def test_an_allow_list_applies_to_every_service(operator, client_for, account, s
         request()
 
 
+def test_every_level_of_an_organization_must_allow_an_action(operator, client_for, account, partner):
+    organization = f"o-{account}"
+    parent = f"{organization}/r-ab12/ou-ab12-11111111"
+    user = User(client_for, account, "user", allow("*"))
+    kms = user.client("kms")
+    key = new_key(kms)
+    operator.run("join-organization", account, f"{parent}/ou-ab12-22222222")
+    operator.run("join-organization", partner, f"{organization}/r-ab12")
+
+    for target, actions in [(organization, "kms:*"), (parent, ["kms:List*", "kms:Decrypt"])]:
+        assert "until you detach FullAWSAccess" in operator.attach(target, "list", allow(actions))
+        assert encrypts(kms, key)
+        operator.run("detach-policy", target, "FullAWSAccess")
+    with fails(DENIED, "no service control policy allows"):
+        kms.create_key()
+    assert not encrypts(kms, key) and kms.list_keys()["Keys"]
+    new_key(client_for(partner))
+
+    [listed] = json.loads(operator.run("list", account, "--json"))
+    unit = f"{organization}/ou-ab12-11111111"
+    assert [level["unit"] for level in listed["inherited"]] == [organization, unit]
+    assert len(json.loads(operator.run("list", organization, "--json"))) == 3
+
+    # A policy follows the account's place, and stays with a unit that has become empty.
+    operator.run("join-organization", account, f"{organization}/r-ab12")
+    assert encrypts(kms, key)
+    operator.run("join-organization", account, parent)
+    assert not encrypts(kms, key)
+    operator.run("leave-organization", account)
+    assert encrypts(kms, key)
+
+
+def test_the_simulator_and_other_regions_see_inherited_policies(operator, client_for, account):
+    organization = f"o-{account}"
+    user = User(client_for, account, "user", allow("kms:*"))
+    operator.run("join-organization", account, organization)
+    operator.attach(organization, "list", allow(["iam:*", "kms:List*"]), deny("kms:ListKeys"))
+    operator.run("detach-policy", organization, "FullAWSAccess")
+    operator.attach(account, "keep-keys", deny("kms:ScheduleKeyDeletion"))
+    results = client_for(account, service="iam").simulate_principal_policy(
+        PolicySourceArn=user.arn, ActionNames=["kms:ListAliases", "kms:CreateKey", "kms:ListKeys"]
+    )["EvaluationResults"]
+    allowed = [result["OrganizationsDecisionDetail"]["AllowedByOrganizations"] for result in results]
+    assert allowed == [True, False, False]
+    [statement] = results[2]["MatchedStatements"]
+    assert statement["SourcePolicyId"] == f"service control policy list of organization {organization}"
+    remote = client_for(account, REGIONS[1])
+    wait_for_every_node(lambda: error_of(remote.list_keys) == DENIED, "the policy")
+
+
 def test_a_policy_reaches_the_other_regions(operator, client_for, account):
     elsewhere = {"StringNotEquals": {"aws:RequestedRegion": REGIONS[0]}}
     operator.attach(account, "one-region", deny("kms:*", Condition=elsewhere))
@@ -230,13 +280,16 @@ def test_mistakes_change_nothing(operator, account, tmp_path):
     file = tmp_path / "mistake.json"
     for text, error in [
         ('{\n"Version": "2012-10-17",}', "line 2"),
-        (policy(deny("*", Principal="*")), "should not specify a principal"),
+        (policy(deny("*", Principal="*")), "statement 1, field Principal: Policy document should not"),
+        (policy(deny("*"), deny("kms:Decrpyt", Sid="B")), "statement 2 (B), field Action: kms:Decrpyt"),
+        (policy(deny("*", Condition={"Null": {"aws:Nope": "true"}})), "statement 1, field Condition"),
         (policy(deny([f"kms:Action{it}" for it in range(1000)])), "10240"),
     ]:
         file.write_text(text)
         operator.run("attach-policy", account, "mistake", file, fails=error)
     file.write_text(policy(deny("*")))
     operator.run("attach-policy", account, "FullAWSAccess", file, fails="is built in")
+    operator.run("attach-policy", "o-mistyped00", "all", file, fails="No account is in")
     operator.run("detach-policy", account, "missing", fails="has no service control policy")
     operator.run("detach-policy", account, "FullAWSAccess", fails="is the last")
     operator.run("leave-organization", account, fails="doesn't belong to an organization")

@@ -226,7 +226,10 @@ def test_the_health_page_of_localstack(local, monkeypatch):
     with Cluster() as alone:
         for cluster in (alone, local):
             page = json.loads(get(f"{cluster.endpoint_url}/_localstack/health"))
-            assert page["services"]["kms"] == "running"
+            assert (page["services"]["kms"], page["services"]["cloudformation"]) == ("running",) * 2
+            head = urllib.request.Request(f"{cluster.endpoint_url}/_localstack/health", method="HEAD")
+            with urllib.request.urlopen(head, timeout=60) as response:
+                assert response.status == 200
     with (
         listening() as (server, url),
         Cluster(upstream=url) as cluster,

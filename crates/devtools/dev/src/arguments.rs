@@ -98,8 +98,8 @@ pub struct DevArguments {
     #[arg(long, env = "MERIDIAN_DEV_UPSTREAM_SERVICES", value_name = "SERVICES", value_enum)]
     #[arg(value_delimiter = ',', ignore_case = true, requires = "upstream")]
     pub upstream_services: Vec<SharedService>,
-    /// Skip unsupported resource types in CloudFormation templates instead of rejecting the
-    /// template.
+    /// Skip the parts of a CloudFormation template that Meridian doesn't have, instead of rejecting
+    /// the template.
     #[arg(long, env = "MERIDIAN_DEV_SKIP_UNSUPPORTED_RESOURCES")]
     pub skip_unsupported_resources: bool,
     /// Clock that all Regions use.

@@ -102,7 +102,9 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(api: Arc<dyn Api>, authority: Authority, region: Region) -> Self {
-        let Authority { session, client } = authority;
+        let Authority { session, mut client } = authority;
+        // On AWS, CloudFormation always uses TLS, and many templates have policies that require it.
+        client.is_secure = true;
         Self {
             api,
             connection: Connection::on_behalf_of(client),

@@ -92,8 +92,8 @@ pub struct GatewayArguments {
     /// The nodes must have `api.danger_allow_test_credentials` set.
     #[arg(long, value_name = "DIR", requires = "danger_allow_faults")]
     stacks_dir: Option<PathBuf>,
-    /// Skip unsupported resource types in CloudFormation templates instead of rejecting the
-    /// template.
+    /// Skip the parts of a CloudFormation template that Meridian doesn't have, instead of rejecting
+    /// the template.
     #[arg(long, env = "MERIDIAN_GATEWAY_SKIP_UNSUPPORTED_RESOURCES", requires = "stacks_dir")]
     skip_unsupported_resources: bool,
 }

@@ -21,6 +21,16 @@ fn the_annotated_sample_loads() {
 }
 
 #[test]
+fn a_file_that_powershell_has_written_loads() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let file = folder.path().join("node.toml");
+    let text = format!("\u{feff}{}", SAMPLE.replace('\n', "\r\n"));
+    let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(&file, utf_16).expect("writable");
+    assert!(matches!(AnyConfig::load(&file), Ok(AnyConfig::Node(_))));
+}
+
+#[test]
 fn every_optional_setting_of_the_sample_has_the_default_that_it_names() {
     let uncommented: String = SAMPLE
         .lines()
