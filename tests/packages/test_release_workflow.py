@@ -1,6 +1,7 @@
-"""The last step of the release workflow, with a mock of GitHub's command line."""
+"""What the GitHub workflows trust, and the release's last step with a mock of `gh`."""
 
 import os
+import re
 import subprocess
 
 import yaml
@@ -37,3 +38,12 @@ def test_a_rerun_does_not_create_a_second_draft(tmp_path):
 
 def test_a_draft_with_missing_files_says_so(tmp_path):
     assert create_draft(tmp_path, upload_status=1) == (1, ["INCOMPLETE, do not publish"])
+
+
+def test_other_peoples_actions_are_pinned_to_commits():
+    """Whoever controls an action's repository can move its tags."""
+    text = "".join(file.read_text() for file in (ROOT / ".github").rglob("*.y*ml"))
+    actions = re.findall(r"\buses: *(.*)", text)
+    assert actions
+    for action in actions:
+        assert re.fullmatch(r"\./\S+|[\w./-]+@[0-9a-f]{40} # v[\d.]+", action)

@@ -13,10 +13,10 @@ runs:
         rustup default 1.95.0
         sudo apt-get update
         sudo apt-get install --yes gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user-static
-    - uses: actions/setup-python@v6
+    - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
       with:
         python-version: "3.11"
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@f457c30a868e4760d3a6fcea5f25dc655b8edf39 # v3
       with:
         init-shell: none
         micromamba-binary-path: ${{ runner.temp }}/micromamba/micromamba
