@@ -2,13 +2,13 @@
 The section `backup` of the values, as JSON. `helm upgrade --reuse-values` leaves it out if the
 release was installed with a chart that didn't have it.
 */}}
-{{- define "meridian.backup" -}}
+{{- define "_meridian.backup" -}}
 {{ mergeOverwrite (dict "bucket" dict) (.Values.backup | default dict) | toJson }}
 {{- end }}
 
 {{/* Not empty if the values name a bucket or a volume claim. */}}
-{{- define "meridian.hasBackupPlace" -}}
-{{- $backup := include "meridian.backup" . | fromJson -}}
+{{- define "_meridian.hasBackupPlace" -}}
+{{- $backup := include "_meridian.backup" . | fromJson -}}
 {{ or $backup.bucket.name $backup.existingClaim "" }}
 {{- end }}
 
@@ -16,8 +16,8 @@ release was installed with a chart that didn't have it.
 A node's backup settings. They are variables instead of lines in the Secrets, so that an upgrade or
 a rollback of the Region's release changes them together with the volumes that they refer to.
 */}}
-{{- define "meridian.backupEnv" -}}
-{{- $backup := include "meridian.backup" . | fromJson }}
+{{- define "_meridian.backupEnv" -}}
+{{- $backup := include "_meridian.backup" . | fromJson }}
 {{- $settings := dict }}
 {{- if $backup.bucket.name }}
   {{- $_ := set $settings "S3__ENDPOINT" $backup.bucket.endpoint }}
@@ -51,14 +51,14 @@ a rollback of the Region's release changes them together with the volumes that t
 {{- end }}
 
 {{/* The public recovery key, in the metadata of a pod template, from where a volume takes it. */}}
-{{- define "meridian.recoveryKeyAnnotation" -}}
+{{- define "_meridian.recoveryKeyAnnotation" -}}
 {{- with (.Values.backup).recoveryKey }}
       annotations: {meridian-recovery-key: {{ nospace . | quote }}}
 {{- end }}
 {{- end }}
 
-{{- define "meridian.backupMounts" -}}
-{{- $backup := include "meridian.backup" . | fromJson }}
+{{- define "_meridian.backupMounts" -}}
+{{- $backup := include "_meridian.backup" . | fromJson }}
 {{- if $backup.bucket.name }}
 - {name: bucket, mountPath: /bucket, readOnly: true}
 {{- end }}
@@ -70,8 +70,8 @@ a rollback of the Region's release changes them together with the volumes that t
 {{- end }}
 {{- end }}
 
-{{- define "meridian.backupVolumes" -}}
-{{- $backup := include "meridian.backup" . | fromJson }}
+{{- define "_meridian.backupVolumes" -}}
+{{- $backup := include "_meridian.backup" . | fromJson }}
 {{- if $backup.bucket.name }}
 - name: bucket
   secret: {secretName: {{ quote $backup.bucket.credentialsSecret }}, defaultMode: 0440}

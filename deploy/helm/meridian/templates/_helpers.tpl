@@ -1,15 +1,15 @@
-{{- define "meridian.image" -}}
+{{- define "_meridian.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
 {{/* The host name of a node, with the placeholders of `deployment init --address`. */}}
-{{- define "meridian.hostPattern" -}}
+{{- define "_meridian.hostPattern" -}}
 {{ .Values.multiCluster.nodeHost | default "meridian-{region}-{node}.meridian-nodes" }}
 {{- end }}
 
 {{/* The host name of one node. Takes the root context, the Region and the node's number. */}}
-{{- define "meridian.host" -}}
-{{- $pattern := include "meridian.hostPattern" (first .) -}}
+{{- define "_meridian.host" -}}
+{{- $pattern := include "_meridian.hostPattern" (first .) -}}
 {{ $pattern | replace "{region}" (index . 1) | replace "{node}" (toString (index . 2)) }}
 {{- end }}
 
@@ -17,7 +17,7 @@
 Not empty if this release runs the init job. The job can't see the Secrets in other Kubernetes
 clusters, so with several clusters it runs only next to the existing CA, or on request.
 */}}
-{{- define "meridian.runsInit" -}}
+{{- define "_meridian.runsInit" -}}
 {{- if not .Values.region -}}
 {{- if or (not .Values.multiCluster.nodeHost) .Values.multiCluster.createKeys -}}
 true
@@ -28,7 +28,7 @@ true
 {{- end }}
 
 {{/* The pod fields that come from the values. Takes the root context and a section of values. */}}
-{{- define "meridian.pod" -}}
+{{- define "_meridian.pod" -}}
 enableServiceLinks: false
 {{- with (first .).Values.image.pullSecrets }}
 imagePullSecrets:
@@ -50,12 +50,12 @@ securityContext:
 {{- end }}
 
 {{/* The same for a pod with writable volumes. */}}
-{{- define "meridian.podWithVolumes" -}}
-{{ include "meridian.pod" . }}
+{{- define "_meridian.podWithVolumes" -}}
+{{ include "_meridian.pod" . }}
   fsGroupChangePolicy: OnRootMismatch
 {{- end }}
 
-{{- define "meridian.containerSecurity" -}}
+{{- define "_meridian.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -63,7 +63,7 @@ securityContext:
 {{- end }}
 
 {{/* The variables that nodes and the witness share, followed by a section's `env`. */}}
-{{- define "meridian.env" -}}
+{{- define "_meridian.env" -}}
 - {name: MERIDIAN_MONITORING__LISTEN, value: "0.0.0.0:7900"}
 {{- $names := list }}
 {{- range .env }}{{ $names = append $names .name }}{{ end }}
@@ -75,22 +75,22 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{- define "meridian.unpack" -}}
+{{- define "_meridian.unpack" -}}
 # Gives the pod only its own files, with the permissions that a root key needs.
 - name: unpack
-  image: {{ include "meridian.image" . }}
+  image: {{ include "_meridian.image" . }}
   args: [kubernetes, unpack, --secret=/secret, --pod=$(POD), --directory=/etc/meridian]
   env:
     - name: POD
       valueFrom: {fieldRef: {fieldPath: metadata.name}}
-  {{- include "meridian.containerSecurity" . | nindent 2 }}
+  {{- include "_meridian.containerSecurity" . | nindent 2 }}
   volumeMounts:
     - {name: secret, mountPath: /secret, readOnly: true}
     - {name: config, mountPath: /etc/meridian}
 {{- end }}
 
 {{/* The passphrase of the root keys, as a volume and as its mount. */}}
-{{- define "meridian.passphraseVolume" -}}
+{{- define "_meridian.passphraseVolume" -}}
 - name: passphrase
   secret:
     secretName: {{ quote .Values.passphraseSecret }}
@@ -98,11 +98,11 @@ securityContext:
     defaultMode: 0440
 {{- end }}
 
-{{- define "meridian.passphraseMount" -}}
+{{- define "_meridian.passphraseMount" -}}
 - {name: passphrase, mountPath: /seal, readOnly: true}
 {{- end }}
 
-{{- define "meridian.probes" -}}
+{{- define "_meridian.probes" -}}
 startupProbe:
   httpGet: {path: /healthz, port: monitoring}
   periodSeconds: 2
@@ -119,7 +119,7 @@ readinessProbe:
 {{- end }}
 
 {{/* The volume claim of a StatefulSet. Takes the root context and a section's `storage`. */}}
-{{- define "meridian.claim" -}}
+{{- define "_meridian.claim" -}}
 {{- $root := first . -}}
 {{- $name := printf "meridian-%s" $root.Values.region -}}
 {{- $existing := lookup "apps/v1" "StatefulSet" $root.Release.Namespace $name -}}
@@ -132,10 +132,10 @@ readinessProbe:
     {{- end }}
     {{- end }}
   spec:
-    {{- include "meridian.claimSpec" (last .) | nindent 4 }}
+    {{- include "_meridian.claimSpec" (last .) | nindent 4 }}
 {{- end }}
 
-{{- define "meridian.claimSpec" -}}
+{{- define "_meridian.claimSpec" -}}
 accessModes: [ReadWriteOnce]
 {{- with .className }}
 storageClassName: {{ quote . }}
@@ -145,14 +145,14 @@ resources:
 {{- end }}
 
 {{/* Network policy peers for the pods in other Kubernetes clusters. */}}
-{{- define "meridian.otherClusters" -}}
+{{- define "_meridian.otherClusters" -}}
 {{- range .Values.multiCluster.networks }}
         - ipBlock: {cidr: {{ quote . }}}
 {{- end }}
 {{- end }}
 
 {{/* What a node's container shares with the job that restores it: variables, mounts and volumes. */}}
-{{- define "meridian.nodeEnv" -}}
+{{- define "_meridian.nodeEnv" -}}
 {{- $gateways := list "meridian-gateways" }}
 {{- range .Values.multiCluster.gateways }}{{ $gateways = append $gateways (quote .) }}{{ end -}}
 # Use a subdirectory, because the node must own it and root owns the volume.
@@ -162,26 +162,26 @@ resources:
 - {name: MERIDIAN_SEAL__KIND, value: passphrase}
 - {name: MERIDIAN_SEAL__PASSPHRASE_FILE, value: /seal/passphrase}
 {{- end }}
-{{- include "meridian.backupEnv" . }}
-{{ include "meridian.env" .Values.nodes }}
+{{- include "_meridian.backupEnv" . }}
+{{ include "_meridian.env" .Values.nodes }}
 {{- end }}
 
-{{- define "meridian.nodeMounts" -}}
+{{- define "_meridian.nodeMounts" -}}
 - {name: config, mountPath: /etc/meridian}
 - {name: data, mountPath: /var/lib/meridian}
 {{- if .Values.passphraseSecret }}
-{{ include "meridian.passphraseMount" . }}
+{{ include "_meridian.passphraseMount" . }}
 {{- end }}
-{{- include "meridian.backupMounts" . }}
+{{- include "_meridian.backupMounts" . }}
 {{- end }}
 
-{{- define "meridian.nodeVolumes" -}}
+{{- define "_meridian.nodeVolumes" -}}
 - name: secret
   secret: {secretName: meridian-{{ .Values.region }}, defaultMode: 0440}
 - name: config
   emptyDir: {medium: Memory, sizeLimit: 16Mi}
 {{- if .Values.passphraseSecret }}
-{{ include "meridian.passphraseVolume" . }}
+{{ include "_meridian.passphraseVolume" . }}
 {{- end }}
-{{- include "meridian.backupVolumes" . }}
+{{- include "_meridian.backupVolumes" . }}
 {{- end }}

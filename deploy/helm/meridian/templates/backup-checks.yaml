@@ -6,7 +6,7 @@ deployment that has one Region and no place for its backups.
 {{- $namespace := .Release.Namespace }}
 {{- $region := .Values.region }}
 {{- $isRegion := and $region (ne $region "witness") }}
-{{- $backup := include "meridian.backup" . | fromJson }}
+{{- $backup := include "_meridian.backup" . | fromJson }}
 {{- $secrets := lookup "v1" "Secret" $namespace "" }}
 
 {{- if and $backup.bucket.name $backup.existingClaim }}
@@ -34,7 +34,7 @@ deployment that has one Region and no place for its backups.
 {{- end }}
 
 {{- /* Without these checks, the pods would wait for their volumes forever, or every backup would fail. */}}
-{{- $usesBackups := and $secrets (or $isRegion (include "meridian.runsInit" .)) }}
+{{- $usesBackups := and $secrets (or $isRegion (include "_meridian.runsInit" .)) }}
 {{- if and $usesBackups $backup.bucket.name }}
   {{- $files := (lookup "v1" "Secret" $namespace $backup.bucket.credentialsSecret).data | default dict }}
   {{- range hasPrefix "https:" $backup.bucket.endpoint | ternary (list "credentials" "ca.pem") (list "credentials") }}
@@ -67,7 +67,7 @@ deployment that has one Region and no place for its backups.
 A new deployment must survive the deletion of its namespace, which takes the volumes and the Secrets
 with it. Regions in separate Kubernetes clusters do that by storing each other's backups.
 */}}
-{{- $isNew := and $secrets (include "meridian.runsInit" .) }}
+{{- $isNew := and $secrets (include "_meridian.runsInit" .) }}
 {{- range $secrets.items }}
   {{- if eq (dig "metadata" "labels" "app.kubernetes.io/managed-by" "" .) "meridian" }}
     {{- $isNew = false }}
@@ -77,7 +77,7 @@ with it. Regions in separate Kubernetes clusters do that by storing each other's
   {{- $receivers := kindIs "slice" $backup.regions | ternary $backup.regions .Values.regions }}
   {{- $isSpread := and .Values.multiCluster.nodeHost (gt (len $receivers) 1) }}
   {{- $advice := "The installation steps in docs/operation/kubernetes.md show how. If the deployment will only hold test data, set dangerTestDeployment=true instead of passphraseSecret." }}
-  {{- if not (or $isSpread (include "meridian.hasBackupPlace" .)) }}
+  {{- if not (or $isSpread (include "_meridian.hasBackupPlace" .)) }}
     {{- fail (printf "Deleting this namespace would destroy all your keys, because no backup would be stored outside it. Set backup.bucket or backup.existingClaim, and backup.recoveryKey. %s" $advice) }}
   {{- end }}
   {{- if not $backup.recoveryKey }}

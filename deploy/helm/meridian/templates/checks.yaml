@@ -5,7 +5,7 @@ The Secrets are the reference, because they outlive every release. `lookup` find
 */ -}}
 {{- $namespace := .Release.Namespace }}
 {{- $region := .Values.region }}
-{{- $runsInit := include "meridian.runsInit" . }}
+{{- $runsInit := include "_meridian.runsInit" . }}
 
 {{- if and $region (ne $region "witness") (not (has $region .Values.regions)) }}
   {{- fail (printf "region is %s, but regions lists only %s." $region (join ", " .Values.regions)) }}
@@ -71,7 +71,7 @@ The Secrets are the reference, because they outlive every release. `lookup` find
       {{- end }}
 
       {{- $address := regexFind "(?m)^advertise = \"[^\"]+" $settings | splitList "\"" | last }}
-      {{- if ne $address (printf "%s:7700" (include "meridian.host" (list $ $name 1))) }}
+      {{- if ne $address (printf "%s:7700" (include "_meridian.host" (list $ $name 1))) }}
         {{- fail (printf "multiCluster.nodeHost can't change, because the nodes' certificates and settings contain their addresses, such as %s." $address) }}
       {{- end }}
     {{- end }}

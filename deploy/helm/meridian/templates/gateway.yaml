@@ -61,7 +61,7 @@ spec:
     - to:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: meridian}
-        {{- include "meridian.otherClusters" . }}
+        {{- include "_meridian.otherClusters" . }}
       ports: [{port: 7600}]
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
 {{- end }}
@@ -82,7 +82,7 @@ spec:
       {{- end }}
     spec:
       automountServiceAccountToken: false
-      {{- include "meridian.pod" (list . .Values.gateway) | nindent 6 }}
+      {{- include "_meridian.pod" (list . .Values.gateway) | nindent 6 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -91,7 +91,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: meridian-gateway}
       containers:
         - name: gateway
-          image: {{ include "meridian.image" . }}
+          image: {{ include "_meridian.image" . }}
           args:
             - gateway
             - --json
@@ -101,7 +101,7 @@ spec:
             {{- range $region := .Values.regions }}
             - "--nodes={{ $region }}=
               {{- range $index := until (int $.Values.nodesPerRegion) }}{{ if $index }},{{ end }}\
-              https://{{ include "meridian.host" (list $ $region (add1 $index)) }}:7600
+              https://{{ include "_meridian.host" (list $ $region (add1 $index)) }}:7600
               {{- end }}"
             {{- end }}
           env:
@@ -128,7 +128,7 @@ spec:
               sleep: {seconds: 5}
           resources:
             {{- toYaml .Values.gateway.resources | nindent 12 }}
-          {{- include "meridian.containerSecurity" . | nindent 10 }}
+          {{- include "_meridian.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: secret, mountPath: /secret, readOnly: true}
       volumes:

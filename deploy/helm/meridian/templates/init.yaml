@@ -2,7 +2,7 @@
 These are hooks, so that Helm replaces the immutable job on every upgrade, reports its failure, and
 skips it in a rollback. The Secrets belong to no release, so Helm never changes or deletes them.
 */ -}}
-{{- define "meridian.initAccess" -}}
+{{- define "_meridian.initAccess" -}}
 name: meridian-init
 namespace: {{ quote .Release.Namespace }}
 annotations:
@@ -11,16 +11,16 @@ annotations:
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
 
-{{- if include "meridian.runsInit" . }}
+{{- if include "_meridian.runsInit" . }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "meridian.initAccess" . | nindent 2 }}
+  {{- include "_meridian.initAccess" . | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  {{- include "meridian.initAccess" . | nindent 2 }}
+  {{- include "_meridian.initAccess" . | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -29,7 +29,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  {{- include "meridian.initAccess" . | nindent 2 }}
+  {{- include "_meridian.initAccess" . | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: meridian-init}
 subjects:
   - {kind: ServiceAccount, name: meridian-init, namespace: {{ quote .Release.Namespace }}}
@@ -54,10 +54,10 @@ spec:
     spec:
       serviceAccountName: meridian-init
       restartPolicy: Never
-      {{- include "meridian.podWithVolumes" (list $ $.Values.init) | nindent 6 }}
+      {{- include "_meridian.podWithVolumes" (list $ $.Values.init) | nindent 6 }}
       containers:
         - name: init
-          image: {{ include "meridian.image" $ }}
+          image: {{ include "_meridian.image" $ }}
           command: [/meridian, kubernetes, with-secrets, --directory=/deployment, --]
           {{- if eq $job "renew" }}
           args:
@@ -77,12 +77,12 @@ spec:
             {{- else if $.Values.dangerTestDeployment }}
             - --danger-test-deployment
             {{- end }}
-            {{- if include "meridian.hasBackupPlace" $ }}
+            {{- if include "_meridian.hasBackupPlace" $ }}
             - --backup-to=environment
             {{- end }}
             - --regions=$(REGIONS)
             - --nodes-per-region={{ $.Values.nodesPerRegion }}
-            - --address={{ include "meridian.hostPattern" $ }}:7700
+            - --address={{ include "_meridian.hostPattern" $ }}:7700
             - --api-name=meridian-{region}.$(NAMESPACE).svc
             - --api-name=meridian-{region}.$(NAMESPACE).svc.cluster.local
             - --gateway-name=meridian.$(NAMESPACE).svc
@@ -96,7 +96,7 @@ spec:
             - --failover
             {{- end }}
             {{- if eq $.Values.failover "witness" }}
-            - --witness={{ include "meridian.host" (list $ "witness" 1) }}:7700
+            - --witness={{ include "_meridian.host" (list $ "witness" 1) }}:7700
             {{- end }}
           {{- end }}
           env:
@@ -105,17 +105,17 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
           resources:
             {{- toYaml $.Values.init.resources | nindent 12 }}
-          {{- include "meridian.containerSecurity" $ | nindent 10 }}
+          {{- include "_meridian.containerSecurity" $ | nindent 10 }}
           volumeMounts:
             - {name: deployment, mountPath: /deployment}
             {{- if $.Values.passphraseSecret }}
-            {{- include "meridian.passphraseMount" $ | nindent 12 }}
+            {{- include "_meridian.passphraseMount" $ | nindent 12 }}
             {{- end }}
       volumes:
         - name: deployment
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
         {{- if $.Values.passphraseSecret }}
-        {{- include "meridian.passphraseVolume" $ | nindent 8 }}
+        {{- include "_meridian.passphraseVolume" $ | nindent 8 }}
         {{- end }}
 {{- end }}
 {{- end }}

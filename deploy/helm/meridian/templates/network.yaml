@@ -31,7 +31,7 @@ spec:
             matchLabels: {meridian-client: "true"}
         - podSelector:
             matchLabels: {app.kubernetes.io/name: meridian-gateway}
-        {{- include "meridian.otherClusters" . }}
+        {{- include "_meridian.otherClusters" . }}
         {{- with .Values.networkPolicy.clients }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -43,16 +43,16 @@ spec:
     - from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: meridian}
-        {{- include "meridian.otherClusters" . }}
+        {{- include "_meridian.otherClusters" . }}
       ports: [{port: 7700}]
   egress:
     - to:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: meridian}
-        {{- include "meridian.otherClusters" . }}
+        {{- include "_meridian.otherClusters" . }}
       ports: [{port: 7700}]
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
-    {{- $bucket := (include "meridian.backup" . | fromJson).bucket }}
+    {{- $bucket := (include "_meridian.backup" . | fromJson).bucket }}
     {{- if $bucket.name }}
     {{- $port := regexFind ":[0-9]+/?$" $bucket.endpoint | trimAll ":/" }}
     # The backup bucket. A network policy can't name a host.

@@ -40,11 +40,11 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
-      {{- include "meridian.recoveryKeyAnnotation" . }}
+      {{- include "_meridian.recoveryKeyAnnotation" . }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
-      {{- include "meridian.podWithVolumes" (list . .Values.nodes) | nindent 6 }}
+      {{- include "_meridian.podWithVolumes" (list . .Values.nodes) | nindent 6 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -52,29 +52,29 @@ spec:
           labelSelector:
             matchLabels: {{ $labels }}
       initContainers:
-        {{- include "meridian.unpack" . | nindent 8 }}
+        {{- include "_meridian.unpack" . | nindent 8 }}
       containers:
         - name: node
-          image: {{ include "meridian.image" . }}
+          image: {{ include "_meridian.image" . }}
           args: [node, --config=/etc/meridian/meridian.toml]
           env:
-            {{- include "meridian.nodeEnv" . | nindent 12 }}
+            {{- include "_meridian.nodeEnv" . | nindent 12 }}
           ports:
             - {name: api, containerPort: 7600}
             - {name: peer, containerPort: 7700}
             - {name: monitoring, containerPort: 7900}
-          {{- include "meridian.probes" . | nindent 10 }}
+          {{- include "_meridian.probes" . | nindent 10 }}
           # The Service needs a moment to stop sending new connections.
           lifecycle:
             preStop:
               sleep: {seconds: 5}
           resources:
             {{- toYaml .Values.nodes.resources | nindent 12 }}
-          {{- include "meridian.containerSecurity" . | nindent 10 }}
+          {{- include "_meridian.containerSecurity" . | nindent 10 }}
           volumeMounts:
-            {{- include "meridian.nodeMounts" . | nindent 12 }}
+            {{- include "_meridian.nodeMounts" . | nindent 12 }}
       volumes:
-        {{- include "meridian.nodeVolumes" . | nindent 8 }}
+        {{- include "_meridian.nodeVolumes" . | nindent 8 }}
   volumeClaimTemplates:
-    {{- include "meridian.claim" (list . .Values.nodes.storage) | nindent 4 }}
+    {{- include "_meridian.claim" (list . .Values.nodes.storage) | nindent 4 }}
 {{- end }}

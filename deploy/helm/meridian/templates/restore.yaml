@@ -13,7 +13,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 spec:
-  {{- include "meridian.claimSpec" .Values.nodes.storage | nindent 2 }}
+  {{- include "_meridian.claimSpec" .Values.nodes.storage | nindent 2 }}
 {{- end }}
 ---
 # Runs in place of node 1. The other nodes keep running, so that the command can refuse if one of
@@ -34,16 +34,16 @@ spec:
     metadata:
       # For the network policy. Without the Region's label, no Service sends requests here.
       labels: {app.kubernetes.io/name: meridian}
-      {{- include "meridian.recoveryKeyAnnotation" . }}
+      {{- include "_meridian.recoveryKeyAnnotation" . }}
     spec:
       automountServiceAccountToken: false
       restartPolicy: Never
-      {{- include "meridian.podWithVolumes" (list . .Values.nodes) | nindent 6 }}
+      {{- include "_meridian.podWithVolumes" (list . .Values.nodes) | nindent 6 }}
       initContainers:
-        {{- include "meridian.unpack" . | replace "$(POD)" $pod | nindent 8 }}
+        {{- include "_meridian.unpack" . | replace "$(POD)" $pod | nindent 8 }}
       containers:
         - name: restore
-          image: {{ include "meridian.image" . }}
+          image: {{ include "_meridian.image" . }}
           args:
             - node
             - restore
@@ -54,15 +54,15 @@ spec:
             - {{ quote . }}
             {{- end }}
           env:
-            {{- include "meridian.nodeEnv" . | nindent 12 }}
+            {{- include "_meridian.nodeEnv" . | nindent 12 }}
           resources:
             {{- toYaml .Values.nodes.resources | nindent 12 }}
-          {{- include "meridian.containerSecurity" . | nindent 10 }}
+          {{- include "_meridian.containerSecurity" . | nindent 10 }}
           volumeMounts:
-            {{- include "meridian.nodeMounts" . | nindent 12 }}
+            {{- include "_meridian.nodeMounts" . | nindent 12 }}
             - {name: recovery, mountPath: /recovery, readOnly: true}
       volumes:
-        {{- include "meridian.nodeVolumes" . | nindent 8 }}
+        {{- include "_meridian.nodeVolumes" . | nindent 8 }}
         - name: data
           persistentVolumeClaim: {claimName: data-{{ $pod }}}
         - name: recovery

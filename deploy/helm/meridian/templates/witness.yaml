@@ -20,7 +20,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
-      {{- include "meridian.podWithVolumes" (list . .Values.witness) | nindent 6 }}
+      {{- include "_meridian.podWithVolumes" (list . .Values.witness) | nindent 6 }}
       {{- if not .Values.witness.affinity }}
       # There is no takeover if the witness is lost together with a Region. If you have a third
       # zone, pin the witness to it with a nodeSelector.
@@ -39,22 +39,22 @@ spec:
                   matchLabels: {app.kubernetes.io/name: meridian}
       {{- end }}
       initContainers:
-        {{- include "meridian.unpack" . | nindent 8 }}
+        {{- include "_meridian.unpack" . | nindent 8 }}
       containers:
         - name: witness
-          image: {{ include "meridian.image" . }}
+          image: {{ include "_meridian.image" . }}
           args: [witness, --config=/etc/meridian/witness.toml]
           env:
             # Use a subdirectory, because the witness must own it and root owns the volume.
             - {name: MERIDIAN_WITNESS__DATA_DIR, value: /var/lib/meridian/data}
-            {{- include "meridian.env" .Values.witness | nindent 12 }}
+            {{- include "_meridian.env" .Values.witness | nindent 12 }}
           ports:
             - {name: peer, containerPort: 7700}
             - {name: monitoring, containerPort: 7900}
-          {{- include "meridian.probes" . | nindent 10 }}
+          {{- include "_meridian.probes" . | nindent 10 }}
           resources:
             {{- toYaml .Values.witness.resources | nindent 12 }}
-          {{- include "meridian.containerSecurity" . | nindent 10 }}
+          {{- include "_meridian.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: config, mountPath: /etc/meridian}
             - {name: data, mountPath: /var/lib/meridian}
@@ -64,5 +64,5 @@ spec:
         - name: config
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
   volumeClaimTemplates:
-    {{- include "meridian.claim" (list . .Values.witness.storage) | nindent 4 }}
+    {{- include "_meridian.claim" (list . .Values.witness.storage) | nindent 4 }}
 {{- end }}
