@@ -8,6 +8,9 @@ import yaml
 
 from support import ROOT
 
+WORKFLOWS = {it.name: yaml.safe_load(it.read_text()) for it in ROOT.glob(".github/workflows/*")}
+RELEASE_JOBS = WORKFLOWS["release.yml"]["jobs"]
+
 # Keeps each release's title as a line in a file. Like gh, it keeps a draft whose uploads failed.
 MOCK = """
 gh() {
@@ -23,8 +26,7 @@ gh() {
 
 def create_draft(directory, upload_status=0):
     """Returns the step's exit code, and the titles of all releases."""
-    workflow = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())
-    script = MOCK + workflow["jobs"]["draft"]["steps"][-1]["run"]
+    script = MOCK + RELEASE_JOBS["draft"]["steps"][-1]["run"]
     variables = {"PATH": os.environ["PATH"], "GITHUB_REF_NAME": "v1.2.3"}
     variables["UPLOAD_STATUS"] = str(upload_status)
     done = subprocess.run(["bash", "-ec", script], cwd=directory, env=variables, check=False)
@@ -47,3 +49,31 @@ def test_other_peoples_actions_are_pinned_to_commits():
     assert actions
     for action in actions:
         assert re.fullmatch(r"\./\S+|[\w./-]+@[0-9a-f]{40} # v[\d.]+", action)
+
+
+def test_only_jobs_that_build_nothing_have_secrets_or_may_write():
+    privileged = []
+    for name, workflow in WORKFLOWS.items():
+        assert workflow["permissions"] == {"contents": "read"}, name
+        assert "secrets" not in str(workflow.get("env")), name
+        for job, settings in workflow["jobs"].items():
+            if "secrets" in str(settings) or settings.keys() & {"environment", "permissions"}:
+                privileged.append((name, job))
+                assert not re.search(r"cargo|rustup|\.ci/|\./\.github", str(settings)), job
+    assert privileged == [("release.yml", "sign"), ("release.yml", "draft")]
+
+
+def test_the_job_with_the_key_runs_only_the_signing_script():
+    steps = RELEASE_JOBS["sign"]["steps"]
+    (script,) = [it["run"] for it in steps if "run" in it]
+    assert re.fullmatch(r'packaging/sign-release\.sh \S+ "[^" ]+"', script)
+    actions = {it["uses"].partition("@")[0]: it for it in steps if "uses" in it}
+    assert "secrets" not in str(actions)
+    assert actions.keys() == {
+        "actions/checkout",
+        "actions/download-artifact",
+        "actions/upload-artifact",
+        "sigstore/cosign-installer",
+    }
+    # In the checkout, a file from the build could replace the script.
+    assert actions["actions/download-artifact"]["with"]["path"].startswith("${{ runner.temp }}/")

@@ -57,3 +57,16 @@ def test_a_signature_of_another_key_is_rejected(download):
     signature = key.sign((download / "SHA256SUMS").read_bytes(), ec.ECDSA(hashes.SHA256()))
     (download / "SHA256SUMS.sig").write_bytes(signature)
     assert not is_accepted(download)
+
+
+def test_the_script_signs_only_with_the_right_password(download):
+    """Passes the key in a variable, as the release workflow does."""
+    signature = download / "SHA256SUMS.sig"
+    signature.unlink()
+    key = pathlib.Path(os.environ["MERIDIAN_SIGNATURE"], "cosign.key").read_text()
+    command = [ROOT / "packaging/sign-release.sh", "env://KEY", download]
+    for password, is_right in (("wrong", False), ("test", True)):
+        variables = os.environ | {"KEY": key, "COSIGN_PASSWORD": password}
+        done = subprocess.run(command, env=variables, check=False)
+        assert (done.returncode == 0, signature.exists()) == (is_right, is_right)
+    assert is_accepted(download)

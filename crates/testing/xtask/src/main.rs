@@ -61,9 +61,9 @@ enum Task {
     Packages,
     /// Builds the documentation site in target/site/html, and checks its links.
     Site,
-    /// Builds the packages for x86-64 and arm64, the Helm chart and the site, and signs their
+    /// Builds the packages for x86-64 and arm64, the Helm chart and the site, and lists their
     /// checksums.
-    MakeRelease(release::Options),
+    MakeRelease,
 }
 
 fn run(task: Task) -> anyhow::Result<bool> {
@@ -76,7 +76,7 @@ fn run(task: Task) -> anyhow::Result<bool> {
         Task::Benchmark(options) => benchmark::run(&options),
         Task::Packages => packages::run(&platform::Platform::Host).map(|_| true),
         Task::Site => site::build().map(|_| true),
-        Task::MakeRelease(options) => release::run(&options).map(|()| true),
+        Task::MakeRelease => release::run().map(|()| true),
         Task::HsmAgent => hsm_agent::run().map(|()| true),
     }
 }

@@ -1,14 +1,12 @@
 //! `cargo make-release`: everything that a release publishes, in `target/release-VERSION`.
 //!
-//! Always true: that directory gets its name only after its checksums are signed, and the signature
-//! has been verified.
+//! Always true: that directory gets its name only once it is complete, and no task sees the signing
+//! key. `packaging/sign-release.sh` signs the release afterwards.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
-use base64::prelude::{BASE64_STANDARD, Engine};
+use anyhow::{Result, ensure};
 
 use crate::command::{command, output_of, succeeds_quietly};
 use crate::packages::{self, CHECKSUMS, VERSION};
@@ -16,19 +14,13 @@ use crate::platform::Platform;
 use crate::workspace::{files_in, make_empty};
 use crate::{hsm_agent, image, site, tools, workspace};
 
-const SIGNATURE: &str = "SHA256SUMS.sig";
-const PUBLIC_KEY: &str = "cosign.pub";
+const SIGNING_SCRIPT: &str = "packaging/sign-release.sh";
 
-/// The key that signs the release.
-#[derive(clap::Args)]
-pub(crate) struct Options {
-    /// The signing key, in any form that cosign accepts: a file, `env://NAME` or
-    /// `awskms:///alias/NAME`. Its password is read from `COSIGN_PASSWORD`.
-    #[arg(long)]
-    key: String,
-}
-
-pub(crate) fn run(options: &Options) -> Result<()> {
+pub(crate) fn run() -> Result<()> {
+    // Every dependency's build script would inherit these variables.
+    for name in ["COSIGN_PASSWORD", "COSIGN_PRIVATE_KEY"] {
+        ensure!(std::env::var_os(name).is_none(), "unset {name}; only {SIGNING_SCRIPT} needs it");
+    }
     let commit = clean_commit()?;
     let changelog = workspace::read("CHANGELOG.md")?;
     ensure!(has_section(&changelog, VERSION), "CHANGELOG.md has no section for {VERSION}");
@@ -39,7 +31,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let unfinished = workspace::root().join("target/unfinished-release");
     make_empty(&finished)?;
     fs::remove_dir(&finished)?;
-    try_key(&options.key, &unfinished)?;
+    make_empty(&unfinished)?;
 
     package_chart(&unfinished)?;
     package_site(&unfinished)?;
@@ -51,35 +43,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     ensure!(clean_commit()? == commit, "another commit was checked out during the build");
     packages::write_checksums(&unfinished)?;
-    sign(&unfinished, &options.key)?;
     fs::rename(unfinished, &finished)?;
-    println!("the release is in {}", finished.display());
+    println!("the release is built; sign it with: {SIGNING_SCRIPT} KEY {}", finished.display());
     Ok(())
-}
-
-/// Signs the checksums in `directory`, and verifies the signature as the manual tells users to.
-/// Unless the key is in a KMS, this needs no network: nothing goes to Sigstore's public log.
-///
-/// The result is a plain signature rather than cosign's bundle, because some versions of cosign
-/// trust a key inside a bundle instead of the user's (GHSA-fx35-mq7g-6g98).
-fn sign(directory: &Path, key: &str) -> Result<()> {
-    let checksums = directory.join(CHECKSUMS);
-    let bundle = directory.join("bundle.json");
-    let mut sign = cosign("sign-blob")?;
-    sign.args(["--key", key, "--use-signing-config=false", "--tlog-upload=false", "--yes"]);
-    succeeds_quietly(sign.arg("--bundle").arg(&bundle).arg(&checksums))?;
-    fs::write(directory.join(SIGNATURE), signature_in(&workspace::read(&bundle)?)?)?;
-    fs::remove_file(bundle)?;
-
-    fs::write(directory.join(PUBLIC_KEY), output_of(cosign("public-key")?.args(["--key", key]))?)?;
-    let verify = ["dgst", "-sha256", "-verify", PUBLIC_KEY, "-signature", SIGNATURE, CHECKSUMS];
-    succeeds_quietly(command("openssl").current_dir(directory).args(verify))
-}
-
-fn signature_in(bundle: &str) -> Result<Vec<u8>> {
-    let bundle: serde_json::Value = serde_json::from_str(bundle)?;
-    let signature = bundle["messageSignature"]["signature"].as_str();
-    Ok(BASE64_STANDARD.decode(signature.context("cosign 3 is needed to sign")?)?)
 }
 
 /// Signs a copy of the checksums of `packages` with a new key. Returns the copy's directory.
@@ -87,25 +53,14 @@ pub(crate) fn test_signature(packages: &Path) -> Result<PathBuf> {
     let directory = workspace::target().join("test-signature");
     make_empty(&directory)?;
     hsm_agent::copy(&packages.join(CHECKSUMS), &directory.join(CHECKSUMS))?;
-    succeeds_quietly(cosign("generate-key-pair")?.current_dir(&directory))?;
-    sign(&directory, &directory.join("cosign.key").to_string_lossy())?;
+    let mut generate = command(tools::COSIGN.path()?);
+    generate.arg("generate-key-pair");
+    let mut sign = command(workspace::root().join(SIGNING_SCRIPT));
+    sign.args(["cosign.key", "."]).envs(tools::variables()?);
+    for mut step in [generate, sign] {
+        succeeds_quietly(step.current_dir(&directory).env("COSIGN_PASSWORD", "test"))?;
+    }
     Ok(directory)
-}
-
-fn cosign(subcommand: &str) -> Result<Command> {
-    let mut cosign = command(tools::COSIGN.path()?);
-    // Without the variable, cosign would wait for a password that nobody is asked for.
-    cosign.env("COSIGN_PASSWORD", std::env::var_os("COSIGN_PASSWORD").unwrap_or_default());
-    cosign.arg(subcommand);
-    Ok(cosign)
-}
-
-/// Finds a wrong key or password before the long builds. Leaves `scratch` empty.
-fn try_key(key: &str, scratch: &Path) -> Result<()> {
-    make_empty(scratch)?;
-    fs::write(scratch.join(CHECKSUMS), "a test of the signing key\n")?;
-    sign(scratch, key).context("the key can't sign; check --key and COSIGN_PASSWORD")?;
-    make_empty(scratch)
 }
 
 /// Returns the current commit, if the files are exactly those of that commit.
