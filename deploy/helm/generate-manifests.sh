@@ -12,8 +12,11 @@ output=${1:-$here/../kubernetes}
 render() {
     rendered=$(helm template "$here/meridian" --namespace=meridian --kube-version=1.31.0 \
         --set=passphraseSecret=meridian-passphrase "$@")
-    printf '%s\n' "$rendered" | sed -e '/^# Source: /d' -e '/^$/d' \
-        -e '/^  annotations:$/d' -e '/^    helm\.sh\//d'
+    printf '%s\n' "$rendered" | awk '
+        /^# Source: / || /^$/ || /^    helm\.sh\// { next }
+        /^  annotations:$/ { heading = $0; next }
+        heading && /^    / { print heading }
+        { heading = ""; print }'
 }
 
 # Writes a header and the output of a command to a file, unless the command fails.
@@ -40,7 +43,7 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
 END
-    render "$@" --set='regions={us-east-1}' -s templates/init.yaml -s templates/network.yaml
+    render "$@" --set='regions={us-east-1}' --set=gateway.enabled=false
 }
 
 generate cluster.yaml cluster "$@"

@@ -8,10 +8,60 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
 ---
+# A Region with buckets or webhooks has a second policy for them. Key stores, seals and identity
+# providers need additional egress rules.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: meridian, namespace: "meridian"}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: meridian}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - namespaceSelector:
+            matchLabels: {meridian-client: "true"}
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: meridian-gateway}
+      ports: [{port: 7600}]
+    - from:
+        - namespaceSelector:
+            matchLabels: {meridian-monitoring: "true"}
+      ports: [{port: 7900}]
+    - from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: meridian}
+      ports: [{port: 7700}]
+  egress:
+    - to:
+        - podSelector:
+            matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [meridian]}]
+      ports: [{port: 7700}]
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    # A policy sees the port of the pod behind a Service, and OpenShift's DNS pods listen on 5353.
+    - to:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: openshift-dns}
+      ports: [{port: 5353, protocol: UDP}, {port: 5353, protocol: TCP}]
+---
+# Gives the nodes their host names. They have to reach each other before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: meridian-nodes
+  namespace: "meridian"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: meridian}
+  ports:
+    - {name: peer, port: 7700}
+    - {name: monitoring, port: 7900}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: meridian-init
+  name: "meridian-init"
   namespace: "meridian"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -31,7 +81,7 @@ metadata:
   namespace: "meridian"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: meridian-init}
 subjects:
-  - {kind: ServiceAccount, name: meridian-init, namespace: "meridian"}
+  - {kind: ServiceAccount, name: "meridian-init", namespace: "meridian"}
 ---
 # Stores its results in the Secrets meridian-ca, -admin, -gateway and -<region>. It's safe to run
 # this job again, because it keeps the CA and the root keys.
@@ -46,16 +96,18 @@ spec:
   ttlSecondsAfterFinished: 600
   template:
     spec:
-      serviceAccountName: meridian-init
+      automountServiceAccountToken: true
       restartPolicy: Never
       enableServiceLinks: false
+      serviceAccountName: "meridian-init"
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: init
           image: meridian:0.5.0
@@ -95,47 +147,3 @@ spec:
             secretName: "meridian-passphrase"
             items: [{key: passphrase, path: passphrase}]
             defaultMode: 0440
----
-# Other buckets, key stores, seals and identity providers need additional egress rules.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata: {name: meridian, namespace: "meridian"}
-spec:
-  podSelector:
-    matchLabels: {app.kubernetes.io/name: meridian}
-  policyTypes: [Ingress, Egress]
-  ingress:
-    - from:
-        - namespaceSelector:
-            matchLabels: {meridian-client: "true"}
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: meridian-gateway}
-      ports: [{port: 7600}]
-    - from:
-        - namespaceSelector:
-            matchLabels: {meridian-monitoring: "true"}
-      ports: [{port: 7900}]
-    - from:
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: meridian}
-      ports: [{port: 7700}]
-  egress:
-    - to:
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: meridian}
-      ports: [{port: 7700}]
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
----
-# Gives the nodes their host names. They have to reach each other before they are ready.
-apiVersion: v1
-kind: Service
-metadata:
-  name: meridian-nodes
-  namespace: "meridian"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: meridian}
-  ports:
-    - {name: peer, port: 7700}
-    - {name: monitoring, port: 7900}

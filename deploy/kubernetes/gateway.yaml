@@ -22,6 +22,11 @@ spec:
             matchLabels: {app.kubernetes.io/name: meridian}
       ports: [{port: 7600}]
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    # A policy sees the port of the pod behind a Service, and OpenShift's DNS pods listen on 5353.
+    - to:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: openshift-dns}
+      ports: [{port: 5353, protocol: UDP}, {port: 5353, protocol: TCP}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -62,22 +67,34 @@ spec:
     matchLabels: {app.kubernetes.io/name: meridian-gateway}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: meridian-gateway}
+      labels:
+        "app.kubernetes.io/name": "meridian-gateway"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: meridian-gateway}
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: meridian-gateway
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: meridian-gateway
+              topologyKey: topology.kubernetes.io/zone
+            weight: 100
       containers:
         - name: gateway
           image: meridian:0.5.0

@@ -19,6 +19,7 @@ SEALED = {"passphraseSecret": PASSPHRASE_SECRET}
 # Nobody has the private half of this key.
 RECOVERY_KEY = (pathlib.Path(__file__).parent / "recovery.pub").read_text()
 BACKUP = {"existingClaim": "backups", "recoveryKey": RECOVERY_KEY}
+OPENSHIFT = "--api-versions=security.openshift.io/v1"
 
 JobRunner = Callable[[Json], subprocess.CompletedProcess[str]]
 

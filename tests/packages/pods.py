@@ -18,6 +18,8 @@ from processes import wait_until
 from support import Container, attempt, client, container, run
 
 RESTRICTED = ["--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"]
+# OpenShift gives a pod that names no user one from the namespace's range, with the group root.
+ASSIGNED_USER = "1000680000:0"
 PASSPHRASE_SECRET = "meridian-passphrase"
 PASSPHRASE = "the passphrase of this test"
 
@@ -40,6 +42,12 @@ def docker_arguments(
         image,
         *(re.sub(r"\$\((\w+)\)", lambda name: variables[name[1]], it) for it in arguments),
     ]
+
+
+def user_of(pod_spec: Json) -> str:
+    ids = pod_spec["securityContext"]
+    user = f"{ids['runAsUser']}:{ids['runAsGroup']}" if "runAsUser" in ids else ASSIGNED_USER
+    return f"--user={user}"
 
 
 def mounted(folder: pathlib.Path, files: dict[str, bytes]) -> str:
@@ -107,8 +115,8 @@ def prepare_pod(plane: ControlPlane, image: str, name: str, pod: Json) -> list[s
     volumes = volumes_of(plane, name, pod)
     (first,), (main,) = pod["spec"]["initContainers"], pod["spec"]["containers"]
     unpack = docker_arguments(plane, first, image, name, volumes)
-    run("docker", "run", "--rm", "--network=none", *unpack)
-    return docker_arguments(plane, main, image, name, volumes)
+    run("docker", "run", "--rm", "--network=none", user_of(pod["spec"]), *unpack)
+    return [user_of(pod["spec"]), *docker_arguments(plane, main, image, name, volumes)]
 
 
 def run_job(
@@ -128,6 +136,7 @@ def run_job(
         "--rm",
         "--network=host",
         "--no-healthcheck",
+        user_of(pod),
         f"--mount={account},target=/var/run/secrets/kubernetes.io/serviceaccount",
         "--env=KUBERNETES_SERVICE_HOST=127.0.0.1",
         f"--env=KUBERNETES_SERVICE_PORT={plane.port}",
@@ -254,7 +263,7 @@ def start_gateway(
     (main,) = pod["containers"]
     service = f"meridian.{plane.namespace}.svc"
     aliases = [f"--network-alias={it}" for it in (dns_name, service)]
-    arguments = docker_arguments(plane, main, image, "gateway", volumes)
+    arguments = [user_of(pod), *docker_arguments(plane, main, image, "gateway", volumes)]
     gateway = stack.enter_context(container(f"--network={network}", *aliases, *arguments))
     probes = [main[f"{kind}Probe"]["httpGet"]["path"] for kind in ("liveness", "readiness")]
     for path in [*probes, "/readyz"]:

@@ -102,7 +102,14 @@ def test_only_a_chosen_failover_overrides_the_default(value: str | None, flags: 
         (f"failover=witness,regions={{{US}}}", "regions"),
         ("nodes.env[0].name=MERIDIAN_NODE__DATA_DIR", "nodes.env.0.name"),
         (f"region={US},init.renewCertificates=true", "only in the shared release"),
-        ("backup.bucket.name=kms", "credentialsSecret"),
+        ("backup.bucket.name=kms", "endpoint"),
+        (f"{BUCKET},backup.bucket.credentialsSecret=", "credentialsSecret, or a nodes.service"),
+        ("nodes.serviceAccount.annotations.role=kms", "needs nodes.serviceAccount.create"),
+        ("nodes.serviceAccount.name=meridian-init", "creates that account for init"),
+        ("init.serviceAccount.create=false", "needs its own service account"),
+        (r"nodes.podLabels.app\.kubernetes\.io/instance=shop", "podLabels"),
+        ("nodes.extraVolumes[0].name=recovery", "extraVolumes"),
+        ("podSecurityContext.runAsUsr=1", "runAsUsr"),
         ("backup.bucket.endpoint=https://s3.test", "name"),
         (f"{BUCKET},backup.bucket.endpoint=https://s3.test/kms", "endpoint"),
         (f"{BUCKET},backup.existingClaim=backups", "not both"),
@@ -183,6 +190,7 @@ def test_upgrades_and_rollbacks_keep_pods_and_secrets(helm: Helm) -> None:
         ("meridian", f"regions={{{EU},{US}}}", f"must begin with {US}"),
         (US, "passphraseSecret=absent", "no such Secret"),
         (US, "passphraseSecret=", "must stay set"),
+        (US, "nodes.serviceAccount.create=true", "account meridian-nodes doesn't exist"),
         (US, "backup.recoveryKey=", "must stay set"),
         (US, "backup.existingClaim=absent", "no such claim"),
         (US, f"backup.existingClaim=data-meridian-{US}-1", "ReadWriteMany"),
@@ -235,8 +243,6 @@ def test_the_backup_values_reach_the_nodes() -> None:
     assert settings(own_key)["WITH_ROOT_KEY"] is True
     assert settings(f"{own_key},backup.withRootKey=false")["WITH_ROOT_KEY"] is False
     assert (settings(BUCKET)["S3__BUCKET"], settings(BUCKET)["S3__REGION"]) == ("kms", EU)
-    policies = {it["metadata"]["name"]: it for it in template(BUCKET) if "Policy" in it["kind"]}
-    assert {"ports": [{"port": 443}]} in policies["meridian"]["spec"]["egress"]
 
 
 def test_lost_secrets_are_not_replaced(helm: Helm) -> None:
@@ -258,19 +264,29 @@ def test_lost_secrets_are_not_replaced(helm: Helm) -> None:
 def test_a_new_region_and_new_certificates_keep_the_root_keys(plane: ControlPlane, image: str):
     """Also checks that the API server accepts every optional value."""
     pod = {"nodeSelector": {"pool": "kms"}, "tolerations": [{"operator": "Exists"}]}
+    extras = {
+        "serviceAccount": {"create": True, "annotations": {"role": "kms"}},
+        "podLabels": {"team": "kms"},
+        "podAnnotations": {"scrape": "true"},
+        "extraVolumes": [{"name": "scratch", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "scratch", "mountPath": "/scratch"}],
+    }
     term = {"matchExpressions": [{"key": "pool", "operator": "Exists"}]}
     nodes = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
     server = pod | {"affinity": {"nodeAffinity": nodes}, "priorityClassName": "kms"}
-    server["env"] = [{"name": "MERIDIAN_LOG__FORMAT", "value": "text"}]
-    stateful = server | {"storage": {"size": "1Gi", "className": "fast"}}
+    server["env"] = [
+        {"name": "MERIDIAN_NOTIFICATIONS__ALLOWED_URLS", "value": "[http://hooks:8080]"},
+        {"name": "MERIDIAN_LOG__FORMAT", "value": "text"},
+    ]
+    stateful = server | extras | {"storage": {"size": "1Gi", "className": "fast"}}
     service = {"type": "LoadBalancer", "annotations": {"internal": "true"}}
     peers = [{"ipBlock": {"cidr": "192.0.2.0/24"}}]
     values = {
         "image": {"repository": "registry.test:5000/meridian", "pullSecrets": ["registry"]},
-        "init": pod,
+        "init": pod | extras,
         "nodes": stateful,
         "witness": stateful,
-        "gateway": server | {"hosts": ["kms.test"], "service": service},
+        "gateway": server | extras | {"hosts": ["kms.test"], "service": service},
         "networkPolicy": {"clients": peers, "egress": [{"to": peers, "ports": [{"port": 443}]}]},
     }
     plane.kubectl("create", "priorityclass", "kms")
@@ -293,7 +309,8 @@ def test_a_new_region_and_new_certificates_keep_the_root_keys(plane: ControlPlan
         assert after["meridian-ca"][key] == before["meridian-ca"][key]
     for name in (f"sts/meridian-{THIRD}", "sts/meridian-witness", "deployment/meridian-gateway"):
         spec = helm.plane.get(name)["spec"]["template"]["spec"]
-        assert spec["containers"][0]["env"][-1:] == server["env"]
+        assert spec["containers"][0]["env"][-2:] == server["env"]
+        spec["affinity"].pop("podAntiAffinity", None)  # The preference for different zones.
         assert all(spec[field] == server[field] for field in server.keys() - {"env"})
         assert spec["imagePullSecrets"] == [{"name": "registry"}]
 

@@ -19,6 +19,7 @@ from pods import create_passphrase, run_job, secrets
 from support import EU, ROOT, US, require, run
 
 MANIFESTS = ROOT / "deploy/kubernetes"
+BUCKET = {"endpoint": "https://s3.test", "name": "kms", "credentialsSecret": "bucket"}
 APPLY = ["apply", "--validate=strict", "--warnings-as-errors"]
 
 
@@ -66,7 +67,11 @@ def by_name(objects: list[Json]) -> dict[tuple[str, str], Json]:
     }
 
 
-@pytest.mark.parametrize("values", [{}, {"backup": BACKUP}], ids=["default", "with backups"])
+@pytest.mark.parametrize(
+    "values",
+    [{}, {"backup": BACKUP}, {"backup": {"bucket": BUCKET}}],
+    ids=["default", "with a claim", "with a bucket"],
+)
 def test_kustomize_and_helm_create_the_same_objects(tmp_path: pathlib.Path, values: Json) -> None:
     require("kubectl", "helm")
     manifests, file = with_witness(tmp_path / "manifests"), tmp_path / "values.yaml"

@@ -32,7 +32,8 @@ backup:
     name: ""
     prefix: ""
     # The name of a Secret in this namespace. Its key `credentials` has the format of
-    # ~/.aws/credentials, and for HTTPS, its key `ca.pem` has the CAs to trust.
+    # ~/.aws/credentials, and for HTTPS, its key `ca.pem` has the CAs to trust. Leave it empty to
+    # use the role of nodes.serviceAccount (IRSA or EKS Pod Identity), and the CAs in /etc/ssl/certs.
     credentialsSecret: ""
   # The name of a volume claim that all nodes share, in place of a bucket. Its volume needs the
   # access mode ReadWriteMany and the reclaim policy Retain.
@@ -66,6 +67,10 @@ image:
   # The names of Secrets with credentials for your registry.
   pullSecrets: []
 
+# Overrides fields in the security context of all pods. They run as user and group 65532, except on
+# OpenShift, which assigns the IDs. Don't change the user once the volumes have data.
+podSecurityContext: {}
+
 nodes:
   # Kubernetes doesn't let you change this in an installed release. An empty className selects the
   # default storage class.
@@ -77,8 +82,23 @@ nodes:
   env: []
   nodeSelector: {}
   tolerations: []
+  # A Region's nodes prefer different zones, unless you set podAntiAffinity here.
   affinity: {}
+  # Replaces the default preference for different machines and zones. A constraint without a
+  # labelSelector counts the Region's nodes. This one insists on different zones:
+  #   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+  topologySpreadConstraints: []
   priorityClassName: ""
+  # With `create`, the shared release creates the account, named meridian-nodes by default. Otherwise,
+  # `name` is an existing account, by default the namespace's. The API token is never mounted.
+  serviceAccount: {create: false, name: "", annotations: {}}
+  podLabels: {}
+  podAnnotations: {}
+  # Written as in a pod. The image has no CAs, so HTTPS webhooks and audit buckets need yours:
+  #   extraVolumes: [{name: cas, configMap: {name: cas}}]
+  #   extraVolumeMounts: [{name: cas, mountPath: /etc/ssl/certs}]
+  extraVolumes: []
+  extraVolumeMounts: []
 
 witness:
   storage: {size: 2Gi, className: ""}
@@ -90,6 +110,11 @@ witness:
   # If this is empty, the witness prefers a zone and a machine without Meridian nodes.
   affinity: {}
   priorityClassName: ""
+  serviceAccount: {create: false, name: "", annotations: {}}
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
 
 gateway:
   enabled: true
@@ -103,7 +128,13 @@ gateway:
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  topologySpreadConstraints: []
   priorityClassName: ""
+  serviceAccount: {create: false, name: "", annotations: {}}
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
 
 # The job that creates the Secrets. It runs before the shared release is installed or upgraded.
 init:
@@ -113,16 +144,25 @@ init:
     requests: {cpu: 100m, memory: 64Mi}
   nodeSelector: {}
   tolerations: []
+  # While the job runs, this account may read and write the namespace's Secrets.
+  serviceAccount: {create: true, name: "", annotations: {}}
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
 
 networkPolicy:
   enabled: true
   # Clients besides the namespaces with the label meridian-client=true, for example:
   #   - ipBlock: {cidr: 192.0.2.0/24}
   clients: []
-  # The addresses of backup.bucket, written like `clients`. If this is empty, the nodes may connect
-  # to the bucket's port on any host.
+  # Nodes may connect to the buckets and webhooks in `backup` and nodes.env. A policy can't name a
+  # host, so it opens their ports on all hosts, and for a Kubernetes Service also its namespace. To
+  # narrow that, list the addresses like `clients`. Include the buckets' STS and proxy, if any.
   bucket: []
-  # Additional egress rules for the nodes: other buckets, key stores, seals and identity providers.
+  webhooks: []
+  # Additional egress rules for the nodes: key stores, seals, identity providers, and URLs from
+  # `valueFrom` whose port isn't 443.
   egress: []
 
 # For Regions that run in different Kubernetes clusters.

@@ -7,13 +7,13 @@ metadata: {name: meridian-us-east-1, namespace: "meridian"}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: us-east-1}
+    matchLabels: {"app.kubernetes.io/instance":"us-east-1","app.kubernetes.io/name":"meridian"}
 ---
 apiVersion: v1
 kind: Service
 metadata: {name: meridian-us-east-1, namespace: "meridian"}
 spec:
-  selector: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: us-east-1}
+  selector: {"app.kubernetes.io/instance":"us-east-1","app.kubernetes.io/name":"meridian"}
   ports:
     - {name: https, port: 7600, targetPort: api}
 ---
@@ -33,27 +33,42 @@ spec:
   minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
-    matchLabels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: us-east-1}
+    matchLabels: {"app.kubernetes.io/instance":"us-east-1","app.kubernetes.io/name":"meridian"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: us-east-1}
+      labels:
+        "app.kubernetes.io/instance": "us-east-1"
+        "app.kubernetes.io/name": "meridian"
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
       enableServiceLinks: false
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: us-east-1}
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/instance: us-east-1
+            app.kubernetes.io/name: meridian
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/instance: us-east-1
+                  app.kubernetes.io/name: meridian
+              topologyKey: topology.kubernetes.io/zone
+            weight: 100
       initContainers:
         # Gives the pod only its own files, with the permissions that a root key needs.
         - name: unpack

@@ -18,18 +18,21 @@ spec:
     matchLabels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: witness}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: witness}
+      labels:
+        "app.kubernetes.io/instance": "witness"
+        "app.kubernetes.io/name": "meridian"
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
       enableServiceLinks: false
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
       # There is no takeover if the witness is lost together with a Region. If you have a third
       # zone, pin the witness to it with a nodeSelector.
       affinity:

@@ -25,9 +25,14 @@ a rollback of the Region's release changes them together with the volumes that t
   {{- $_ = set $settings "S3__REGION" (or $backup.bucket.region $inEndpoint "us-east-1") }}
   {{- $_ = set $settings "S3__BUCKET" $backup.bucket.name }}
   {{- $_ = set $settings "S3__PREFIX" ($backup.bucket.prefix | default "") }}
-  {{- $_ = set $settings "S3__CREDENTIALS_FILE" "/bucket/credentials" }}
-  {{- if hasPrefix "https:" $backup.bucket.endpoint }}
-    {{- $_ = set $settings "S3__CA" "/bucket/ca.pem" }}
+  {{- if $backup.bucket.credentialsSecret }}
+    {{- $_ = set $settings "S3__CREDENTIALS_FILE" "/bucket/credentials" }}
+    {{- if hasPrefix "https:" $backup.bucket.endpoint }}
+      {{- $_ = set $settings "S3__CA" "/bucket/ca.pem" }}
+    {{- end }}
+  {{- else if not (contains "MERIDIAN_BACKUP__S3__METADATA_CREDENTIALS" (toJson .Values.nodes.env)) }}
+    {{- /* EKS Pod Identity needs this. A web identity token takes precedence. */}}
+    {{- $_ = set $settings "S3__METADATA_CREDENTIALS" true }}
   {{- end }}
 {{- end }}
 {{- if $backup.existingClaim }}
@@ -50,16 +55,22 @@ a rollback of the Region's release changes them together with the volumes that t
 {{- end }}
 {{- end }}
 
-{{/* The public recovery key, in the metadata of a pod template, from where a volume takes it. */}}
-{{- define "_meridian.recoveryKeyAnnotation" -}}
-{{- with (.Values.backup).recoveryKey }}
-      annotations: {meridian-recovery-key: {{ nospace . | quote }}}
+{{/*
+The metadata of a node's pod, from where a volume takes the public recovery key. Takes the root
+context and the pod's labels.
+*/}}
+{{- define "_meridian.nodeMetadata" -}}
+{{- $values := (first .).Values }}
+{{- $annotations := dict }}
+{{- with ($values.backup).recoveryKey }}
+  {{- $_ := set $annotations "meridian-recovery-key" (nospace .) }}
 {{- end }}
+{{- include "_meridian.podMetadata" (dict "section" $values.nodes "labels" (last .) "annotations" $annotations) }}
 {{- end }}
 
 {{- define "_meridian.backupMounts" -}}
 {{- $backup := include "_meridian.backup" . | fromJson }}
-{{- if $backup.bucket.name }}
+{{- if $backup.bucket.credentialsSecret }}
 - {name: bucket, mountPath: /bucket, readOnly: true}
 {{- end }}
 {{- if $backup.existingClaim }}
@@ -72,7 +83,7 @@ a rollback of the Region's release changes them together with the volumes that t
 
 {{- define "_meridian.backupVolumes" -}}
 {{- $backup := include "_meridian.backup" . | fromJson }}
-{{- if $backup.bucket.name }}
+{{- if $backup.bucket.credentialsSecret }}
 - name: bucket
   secret: {secretName: {{ quote $backup.bucket.credentialsSecret }}, defaultMode: 0440}
 {{- end }}

@@ -27,34 +27,6 @@ true
 {{- end -}}
 {{- end }}
 
-{{/* The pod fields that come from the values. Takes the root context and a section of values. */}}
-{{- define "_meridian.pod" -}}
-enableServiceLinks: false
-{{- with (first .).Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
-  {{- end }}
-{{- end }}
-{{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
-{{- with get (last $) $field }}
-{{ toYaml (dict $field .) }}
-{{- end }}
-{{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  seccompProfile: {type: RuntimeDefault}
-{{- end }}
-
-{{/* The same for a pod with writable volumes. */}}
-{{- define "_meridian.podWithVolumes" -}}
-{{ include "_meridian.pod" . }}
-  fsGroupChangePolicy: OnRootMismatch
-{{- end }}
-
 {{- define "_meridian.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false
@@ -144,11 +116,18 @@ resources:
   requests: {storage: {{ .size }}}
 {{- end }}
 
-{{/* Network policy peers for the pods in other Kubernetes clusters. */}}
-{{- define "_meridian.otherClusters" -}}
-{{- range .Values.multiCluster.networks }}
-        - ipBlock: {cidr: {{ quote . }}}
+{{/*
+Tells apart the objects of several dependencies in one release. It's empty unless this chart is a
+dependency.
+*/}}
+{{- define "_meridian.dependency" -}}
+{{ ternary "" (dir .Template.BasePath) .Chart.IsRoot }}
 {{- end }}
+
+{{/* The metadata of a StatefulSet. */}}
+{{- define "_meridian.statefulSetMetadata" -}}
+{name: meridian-{{ .Values.region }}, namespace: {{ quote .Release.Namespace }}
+{{- with include "_meridian.dependency" . }}, annotations: {meridian/dependency: {{ quote . }}}{{ end }}}
 {{- end }}
 
 {{/* What a node's container shares with the job that restores it: variables, mounts and volumes. */}}
@@ -173,6 +152,7 @@ resources:
 {{ include "_meridian.passphraseMount" . }}
 {{- end }}
 {{- include "_meridian.backupMounts" . }}
+{{- include "_meridian.moreItems" (list 0 .Values.nodes.extraVolumeMounts) }}
 {{- end }}
 
 {{- define "_meridian.nodeVolumes" -}}
@@ -184,4 +164,5 @@ resources:
 {{ include "_meridian.passphraseVolume" . }}
 {{- end }}
 {{- include "_meridian.backupVolumes" . }}
+{{- include "_meridian.moreItems" (list 0 .Values.nodes.extraVolumes) }}
 {{- end }}

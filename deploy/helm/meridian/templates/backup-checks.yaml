@@ -12,6 +12,19 @@ deployment that has one Region and no place for its backups.
 {{- if and $backup.bucket.name $backup.existingClaim }}
   {{- fail "Set either backup.bucket or backup.existingClaim, not both." }}
 {{- end }}
+{{- /* Otherwise every backup would fail, because the image has neither credentials nor CAs. */}}
+{{- if and $backup.bucket.name (not $backup.bucket.credentialsSecret) }}
+  {{- if not (include "_meridian.account" (list . "nodes") | fromJson).name }}
+    {{- fail "backup.bucket needs backup.bucket.credentialsSecret, or a nodes.serviceAccount that has a role for the bucket." }}
+  {{- end }}
+  {{- $hasCAs := regexMatch `"(SSL_CERT_(FILE|DIR)|MERIDIAN_BACKUP__S3__CA)"` (toJson .Values.nodes.env) }}
+  {{- range .Values.nodes.extraVolumeMounts }}
+    {{- $hasCAs = or $hasCAs (hasPrefix "/etc/ssl" .mountPath) }}
+  {{- end }}
+  {{- if and (hasPrefix "https:" $backup.bucket.endpoint) (not $hasCAs) }}
+    {{- fail "The nodes have no CAs to verify backup.bucket with. Put yours into a ConfigMap named cas, and add these values to `nodes`:\n\n  extraVolumes: [{name: cas, configMap: {name: cas}}]\n  extraVolumeMounts: [{name: cas, mountPath: /etc/ssl/certs}]" }}
+  {{- end }}
+{{- end }}
 {{- range $backup.regions }}
   {{- if not (has . $.Values.regions) }}
     {{- fail (printf "backup.regions lists %s, but regions doesn't." .) }}
@@ -33,9 +46,12 @@ deployment that has one Region and no place for its backups.
   {{- end }}
 {{- end }}
 
-{{- /* Without these checks, the pods would wait for their volumes forever, or every backup would fail. */}}
+{{- /*
+Without these checks, the pods would wait for their volumes forever, or every backup would fail. A
+parent chart may be about to create the Secret or the claim.
+*/}}
 {{- $usesBackups := and $secrets (or $isRegion (include "_meridian.runsInit" .)) }}
-{{- if and $usesBackups $backup.bucket.name }}
+{{- if and $usesBackups $backup.bucket.credentialsSecret .Chart.IsRoot }}
   {{- $files := (lookup "v1" "Secret" $namespace $backup.bucket.credentialsSecret).data | default dict }}
   {{- range hasPrefix "https:" $backup.bucket.endpoint | ternary (list "credentials" "ca.pem") (list "credentials") }}
     {{- if not (hasKey $files .) }}
@@ -46,7 +62,7 @@ deployment that has one Region and no place for its backups.
 {{- $claim := dict }}
 {{- if and $usesBackups $backup.existingClaim }}
   {{- $claim = lookup "v1" "PersistentVolumeClaim" $namespace $backup.existingClaim }}
-  {{- if not (has "ReadWriteMany" (dig "spec" "accessModes" list $claim)) }}
+  {{- if and (or $claim .Chart.IsRoot) (not (has "ReadWriteMany" (dig "spec" "accessModes" list $claim))) }}
     {{- fail (printf "backup.existingClaim is %s, but there is no such claim with the access mode ReadWriteMany in the namespace %s." $backup.existingClaim $namespace) }}
   {{- end }}
 {{- end }}

@@ -21,16 +21,21 @@ The Secrets are the reference, because they outlive every release. `lookup` find
 {{- end }}
 {{- range $owned }}
   {{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
+  {{- $dependency := dig "metadata" "annotations" "meridian/dependency" "" . }}
   {{- $runs := eq .metadata.name "meridian-nodes" | ternary "" (trimPrefix "meridian-" .metadata.name) }}
-  {{- if and (eq $owner $.Release.Name) (hasPrefix "meridian-" .metadata.name) (ne $runs $region) }}
+  {{- $isOwn := and (eq $owner $.Release.Name) (eq $dependency (include "_meridian.dependency" $)) }}
+  {{- if and $isOwn (hasPrefix "meridian-" .metadata.name) (ne $runs $region) }}
     {{- fail (printf "The release %s was installed with region=%q. Pass the same value again." $owner $runs) }}
   {{- end }}
 {{- end }}
 
-{{- /* Pods that start too early leave empty volumes behind, which the last check would protect. */}}
+{{- /*
+Pods that start too early leave empty volumes behind, which the last check would protect. In a
+parent chart, the init job of another dependency may be about to create the Secret.
+*/}}
 {{- $secrets := lookup "v1" "Secret" $namespace "" }}
 {{- $secret := printf "meridian-%s" (eq $region "witness" | ternary "meridian-witness-1" $region) }}
-{{- if and $region $secrets (not (lookup "v1" "Secret" $namespace $secret)) }}
+{{- if and $region $secrets .Chart.IsRoot (not (lookup "v1" "Secret" $namespace $secret)) }}
   {{- $remedy := "Install or upgrade the shared release (no region) with the same values first." }}
   {{- if .Values.multiCluster.nodeHost }}
     {{- $remedy = "Copy it from the Kubernetes cluster that has meridian-ca first." }}

@@ -63,7 +63,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: meridian}
         {{- include "_meridian.otherClusters" . }}
       ports: [{port: 7600}]
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- include "_meridian.dnsEgress" . }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -74,21 +74,17 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: meridian-gateway}
   template:
-    metadata:
-      labels: {app.kubernetes.io/name: meridian-gateway}
-      {{- with .Values.gateway.hosts }}
-      # Restarts the gateways when the init job has issued a certificate for other hosts.
-      annotations: {meridian/hosts: {{ join "," . | quote }}}
-      {{- end }}
+    {{- $labels := dict "app.kubernetes.io/name" "meridian-gateway" }}
+    {{- $annotations := dict }}
+    {{- /* Restarts the gateways when the init job has issued a certificate for other hosts. */}}
+    {{- with .Values.gateway.hosts }}
+      {{- $_ := set $annotations "meridian/hosts" (join "," .) }}
+    {{- end }}
+    {{- include "_meridian.podMetadata" (dict "section" .Values.gateway "labels" $labels "annotations" $annotations) }}
     spec:
       automountServiceAccountToken: false
-      {{- include "_meridian.pod" (list . .Values.gateway) | nindent 6 }}
-      topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: meridian-gateway}
+      {{- include "_meridian.pod" (list . "gateway") | nindent 6 }}
+      {{- include "_meridian.spreading" (list .Values.gateway $labels) | nindent 6 }}
       containers:
         - name: gateway
           image: {{ include "_meridian.image" . }}
@@ -131,7 +127,9 @@ spec:
           {{- include "_meridian.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: secret, mountPath: /secret, readOnly: true}
+            {{- include "_meridian.moreItems" (list 12 .Values.gateway.extraVolumeMounts) }}
       volumes:
         - name: secret
           secret: {secretName: meridian-gateway, defaultMode: 0440}
+        {{- include "_meridian.moreItems" (list 8 .Values.gateway.extraVolumes) }}
 {{- end }}

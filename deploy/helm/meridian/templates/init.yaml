@@ -3,7 +3,6 @@ These are hooks, so that Helm replaces the immutable job on every upgrade, repor
 skips it in a rollback. The Secrets belong to no release, so Helm never changes or deletes them.
 */ -}}
 {{- define "_meridian.initAccess" -}}
-name: meridian-init
 namespace: {{ quote .Release.Namespace }}
 annotations:
   helm.sh/hook: pre-install,pre-upgrade
@@ -12,14 +11,22 @@ annotations:
 {{- end }}
 
 {{- if include "_meridian.runsInit" . }}
+{{- $account := include "_meridian.account" (list . "init") | fromJson }}
+{{- if $account.create }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
+  name: {{ quote $account.name }}
   {{- include "_meridian.initAccess" . | nindent 2 }}
+    {{- range $name, $value := $account.annotations }}
+    {{ toJson $name }}: {{ toJson $value }}
+    {{- end }}
 ---
+{{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
+  name: meridian-init
   {{- include "_meridian.initAccess" . | nindent 2 }}
 rules:
   - apiGroups: [""]
@@ -29,10 +36,11 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
+  name: meridian-init
   {{- include "_meridian.initAccess" . | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: meridian-init}
 subjects:
-  - {kind: ServiceAccount, name: meridian-init, namespace: {{ quote .Release.Namespace }}}
+  - {kind: ServiceAccount, name: {{ quote $account.name }}, namespace: {{ quote .Release.Namespace }}}
 {{- range $order, $job := ternary (list "init" "renew") (list "init") .Values.init.renewCertificates }}
 ---
 # Stores its results in the Secrets meridian-ca, -admin, -gateway and -<region>. It's safe to run
@@ -51,10 +59,11 @@ spec:
   # A job can't be changed, so it has to be gone before another image is applied.
   ttlSecondsAfterFinished: 600
   template:
+    {{- include "_meridian.podMetadata" (dict "section" $.Values.init) }}
     spec:
-      serviceAccountName: meridian-init
+      automountServiceAccountToken: true
       restartPolicy: Never
-      {{- include "_meridian.podWithVolumes" (list $ $.Values.init) | nindent 6 }}
+      {{- include "_meridian.pod" (list $ "init") | nindent 6 }}
       containers:
         - name: init
           image: {{ include "_meridian.image" $ }}
@@ -111,11 +120,13 @@ spec:
             {{- if $.Values.passphraseSecret }}
             {{- include "_meridian.passphraseMount" $ | nindent 12 }}
             {{- end }}
+            {{- include "_meridian.moreItems" (list 12 $.Values.init.extraVolumeMounts) }}
       volumes:
         - name: deployment
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
         {{- if $.Values.passphraseSecret }}
         {{- include "_meridian.passphraseVolume" $ | nindent 8 }}
         {{- end }}
+        {{- include "_meridian.moreItems" (list 8 $.Values.init.extraVolumes) }}
 {{- end }}
 {{- end }}

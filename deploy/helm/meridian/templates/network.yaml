@@ -8,6 +8,9 @@ metadata:
   {{- /* Regions that still run would lose their majority without this Service. */}}
   annotations:
     helm.sh/resource-policy: keep
+    {{- with include "_meridian.dependency" . }}
+    meridian/dependency: {{ quote . }}
+    {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -17,7 +20,8 @@ spec:
     - {name: monitoring, port: 7900}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# Other buckets, key stores, seals and identity providers need additional egress rules.
+# A Region with buckets or webhooks has a second policy for them. Key stores, seals and identity
+# providers need additional egress rules.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: meridian, namespace: {{ quote .Release.Namespace }}}
@@ -46,24 +50,6 @@ spec:
         {{- include "_meridian.otherClusters" . }}
       ports: [{port: 7700}]
   egress:
-    - to:
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: meridian}
-        {{- include "_meridian.otherClusters" . }}
-      ports: [{port: 7700}]
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
-    {{- $bucket := (include "_meridian.backup" . | fromJson).bucket }}
-    {{- if $bucket.name }}
-    {{- $port := regexFind ":[0-9]+/?$" $bucket.endpoint | trimAll ":/" }}
-    # The backup bucket. A network policy can't name a host.
-    - ports: [{port: {{ $port | default (hasPrefix "https:" $bucket.endpoint | ternary 443 80) }}}]
-      {{- with .Values.networkPolicy.bucket }}
-      to:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-    {{- end }}
-    {{- with .Values.networkPolicy.egress }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "_meridian.commonEgress" . }}
 {{- end }}
 {{- end }}

@@ -1,14 +1,14 @@
 {{- if and .Values.region (ne .Values.region "witness") }}
 {{- $name := printf "meridian-%s" .Values.region }}
 {{- $metadata := printf "{name: %s, namespace: %q}" $name .Release.Namespace }}
-{{- $labels := printf "{app.kubernetes.io/name: meridian, app.kubernetes.io/instance: %s}" .Values.region }}
+{{- $labels := dict "app.kubernetes.io/name" "meridian" "app.kubernetes.io/instance" .Values.region }}
 {{- /* During a restore, the job in restore.yaml has the volume of node 1. */}}
 {{- $stopped := (.Values.restore).recoveryKeySecret | empty | ternary 0 1 }}
 apiVersion: v1
 kind: Service
 metadata: {{ $metadata }}
 spec:
-  selector: {{ $labels }}
+  selector: {{ toJson $labels }}
   ports:
     - {name: https, port: 7600, targetPort: api}
 ---
@@ -18,11 +18,11 @@ metadata: {{ $metadata }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ $labels }}
+    matchLabels: {{ toJson $labels }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{ $metadata }}
+metadata: {{ include "_meridian.statefulSetMetadata" . }}
 spec:
   serviceName: meridian-nodes
   replicas: {{ sub .Values.nodesPerRegion $stopped }}
@@ -36,21 +36,14 @@ spec:
   minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
-    matchLabels: {{ $labels }}
+    matchLabels: {{ toJson $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
-      {{- include "_meridian.recoveryKeyAnnotation" . }}
+    {{- include "_meridian.nodeMetadata" (list . $labels) }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
-      {{- include "_meridian.podWithVolumes" (list . .Values.nodes) | nindent 6 }}
-      topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{ $labels }}
+      {{- include "_meridian.pod" (list . "nodes") | nindent 6 }}
+      {{- include "_meridian.spreading" (list .Values.nodes $labels) | nindent 6 }}
       initContainers:
         {{- include "_meridian.unpack" . | nindent 8 }}
       containers:
@@ -77,4 +70,5 @@ spec:
         {{- include "_meridian.nodeVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     {{- include "_meridian.claim" (list . .Values.nodes.storage) | nindent 4 }}
+{{- include "_meridian.regionPolicy" (list . $name $labels) }}
 {{- end }}

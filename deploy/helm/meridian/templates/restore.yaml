@@ -31,14 +31,16 @@ spec:
   backoffLimit: 3
   ttlSecondsAfterFinished: 86400
   template:
-    metadata:
-      # For the network policy. Without the Region's label, no Service sends requests here.
-      labels: {app.kubernetes.io/name: meridian}
-      {{- include "_meridian.recoveryKeyAnnotation" . }}
+    {{- /* For the network policies. Without the Region's label, no Service sends requests here. */}}
+    {{- $labels := dict "app.kubernetes.io/name" "meridian" "meridian/restores" .Values.region }}
+    {{- include "_meridian.nodeMetadata" (list . $labels) }}
     spec:
       automountServiceAccountToken: false
       restartPolicy: Never
-      {{- include "_meridian.podWithVolumes" (list . .Values.nodes) | nindent 6 }}
+      {{- include "_meridian.pod" (list . "nodes") | nindent 6 }}
+      {{- with .Values.nodes.affinity }}
+      {{- toYaml (dict "affinity" .) | nindent 6 }}
+      {{- end }}
       initContainers:
         {{- include "_meridian.unpack" . | replace "$(POD)" $pod | nindent 8 }}
       containers:
@@ -70,4 +72,5 @@ spec:
             secretName: {{ quote .Values.restore.recoveryKeySecret }}
             items: [{key: recovery.key, path: recovery.key}]
             defaultMode: 0440
+{{- include "_meridian.regionPolicy" (list . (printf "restore-%s" .Values.region) $labels) }}
 {{- end }}

@@ -3,7 +3,7 @@
 # service, their network policy and restart-nodes.sh cover it too.
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: meridian-witness, namespace: {{ quote .Release.Namespace }}}
+metadata: {{ include "_meridian.statefulSetMetadata" . }}
 spec:
   serviceName: meridian-nodes
   replicas: 1
@@ -15,13 +15,15 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: witness}
   template:
-    metadata:
-      labels: {app.kubernetes.io/name: meridian, app.kubernetes.io/instance: witness}
+    {{- $labels := dict "app.kubernetes.io/name" "meridian" "app.kubernetes.io/instance" "witness" }}
+    {{- include "_meridian.podMetadata" (dict "section" .Values.witness "labels" $labels) }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
-      {{- include "_meridian.podWithVolumes" (list . .Values.witness) | nindent 6 }}
-      {{- if not .Values.witness.affinity }}
+      {{- include "_meridian.pod" (list . "witness") | nindent 6 }}
+      {{- with .Values.witness.affinity }}
+      {{- toYaml (dict "affinity" .) | nindent 6 }}
+      {{- else }}
       # There is no takeover if the witness is lost together with a Region. If you have a third
       # zone, pin the witness to it with a nodeSelector.
       affinity:
@@ -58,11 +60,13 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/meridian}
             - {name: data, mountPath: /var/lib/meridian}
+            {{- include "_meridian.moreItems" (list 12 .Values.witness.extraVolumeMounts) }}
       volumes:
         - name: secret
           secret: {secretName: meridian-meridian-witness-1, defaultMode: 0440}
         - name: config
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        {{- include "_meridian.moreItems" (list 8 .Values.witness.extraVolumes) }}
   volumeClaimTemplates:
     {{- include "_meridian.claim" (list . .Values.witness.storage) | nindent 4 }}
 {{- end }}
