@@ -180,9 +180,7 @@ class Export:
             directory = self.output / "AWSLogs" / account / "CloudTrail" / region
             time, unique = f"{year}{month}{day}T{hour}{minute}Z", lines[0]["hash"][:16]
             name = f"{account}_CloudTrail_{region}_{time}_{unique}.json.gz"
-            records = [line["record"] for line in lines]
-            for record in records:
-                record.pop("logPosition", None)  # CloudTrail has no such field
+            records = [as_in_cloudtrail(line["record"]) for line in lines]
             content = json.dumps({"Records": records}, separators=(",", ":")).encode()
             self.publish(directory / year / month / day / name, gzip.compress(content, 6, mtime=0))
 
@@ -199,6 +197,15 @@ class Export:
             descriptor = os.open(self.output / directory, os.O_RDONLY)
             os.fsync(descriptor)
             os.close(descriptor)
+
+
+def as_in_cloudtrail(record: Json) -> Json:
+    """Removes the differences between a stored record and one that CloudTrail delivers."""
+    record.pop("logPosition", None)  # CloudTrail has no such field
+    # Clients get AccessDeniedException, but CloudTrail writes the code that SIEM rules look for.
+    if record.get("errorCode") == "AccessDeniedException":
+        record["errorCode"] = "AccessDenied"
+    return record
 
 
 def place_of(line: Json) -> tuple[str, ...]:

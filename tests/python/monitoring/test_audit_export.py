@@ -213,11 +213,12 @@ def check_export(ledger, directory):
     records, files = exported(directory), exported_files(directory)
     ids = {call.request_id for call in ledger}
     found = [
-        (it["requestID"], it["eventName"], it["recipientAccountId"], "errorCode" in it)
+        (it["requestID"], it["eventName"], it["recipientAccountId"], it.get("errorCode"))
         for it in records
         if it.get("requestID") in ids
     ]
-    assert sorted(found) == sorted((*call[:3], call.error) for call in ledger)
+    expected = [(*call[:3], "AccessDenied" if call.error else None) for call in ledger]
+    assert sorted(found) == sorted(expected)
     assert len({it["eventID"] for it in records}) == len(records)
     assert {"meridian.internal", "iam.amazonaws.com"} < {it["eventSource"] for it in records}
     for record in records:
