@@ -25,6 +25,7 @@ from migration_support import (
     list_all,
     new_parser,
     read_policy,
+    read_policy_file,
     read_tags,
     replica_regions,
 )
@@ -140,8 +141,7 @@ class Copier:
         name = f"{key['KeyId']}.{fingerprint(policy)[:12]}.json"
         reviewed: pathlib.Path = self.options.reviewed_policies / name
         if reviewed.exists():
-            policy = reviewed.read_text()
-            fingerprint(policy)
+            policy = read_policy_file(reviewed)
             if key["KeyId"] in policy:
                 raise NotMoved(f'{reviewed} still names the AWS key; use "Resource": "*"')
         elif parts := sorted(set(parts_to_review(policy))):

@@ -5,8 +5,10 @@ import base64
 import contextlib
 import functools
 import hashlib
+import io
 import json
 import os
+import pathlib
 import re
 import ssl
 import sys
@@ -83,6 +85,28 @@ def to_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
+@contextlib.contextmanager
+def open_json(path: pathlib.Path) -> Iterator[io.TextIOWrapper]:
+    """Opens a JSON or JSON Lines file in any encoding that the json module accepts."""
+    with path.open("rb") as file:
+        try:
+            yield io.TextIOWrapper(file, json.detect_encoding(file.peek(4)))
+        except UnicodeError:
+            raise NotMoved(f"{path} isn't valid UTF-8 or UTF-16") from None
+
+
+def read_policy_file(path: pathlib.Path) -> str:
+    with open_json(path) as file:
+        policy = file.read()
+    try:
+        document = json.loads(policy)
+    except ValueError as error:
+        raise NotMoved(f"{path} isn't valid JSON: {error}") from None
+    if not isinstance(document, dict) or not isinstance(document.get("Statement"), dict | list):
+        raise NotMoved(f"{path} isn't a key policy, because it has no Statement")
+    return policy
+
+
 def normalize(value: Any, field: str = "") -> Any:
     """Removes the differences that storing a policy can introduce."""
     if isinstance(value, dict):
@@ -99,10 +123,7 @@ def canonical(value: Any) -> str:
 
 
 def fingerprint(policy: str) -> str:
-    try:
-        return hashlib.sha256(canonical(normalize(json.loads(policy))).encode()).hexdigest()
-    except ValueError as error:
-        raise NotMoved(f"the policy isn't valid JSON: {error}") from None
+    return hashlib.sha256(canonical(normalize(json.loads(policy))).encode()).hexdigest()
 
 
 def read_policy(kms: Client, key: Json) -> str:

@@ -24,6 +24,7 @@ from migration_support import (
     new_parser,
     normalize,
     read_policy,
+    read_policy_file,
     read_tags,
     replica_regions,
     to_base64,
@@ -147,7 +148,7 @@ class Move:
     def has_requested_policy(self, target: Meridian, copy: Json) -> bool:
         if not self.options.policy:
             return has_default_policy(target.kms, copy)
-        requested = fingerprint(self.options.policy.read_text())
+        requested = fingerprint(read_policy_file(self.options.policy))
         return fingerprint(read_policy(target.kms, copy)) == requested
 
     def check_flags(self, target: Meridian) -> None:
@@ -187,7 +188,7 @@ class Move:
         tags = {SOURCE_TAG: self.source(version), PENDING_TAG: "true"}
         request: Json = {"Tags": [{"TagKey": name, "TagValue": tags[name]} for name in tags]}
         if self.options.policy:
-            request["Policy"] = self.options.policy.read_text()
+            request["Policy"] = read_policy_file(self.options.policy)
         if target.region == self.primary.region:
             request |= {"KeySpec": self.spec, "KeyUsage": self.usage, "Origin": "EXTERNAL"}
             request["MultiRegion"] = bool(self.options.replica_regions)

@@ -23,6 +23,7 @@ from migration_support import (
     Vault,
     connect,
     new_parser,
+    open_json,
     to_base64,
 )
 
@@ -66,7 +67,7 @@ def vault_decrypter(options: argparse.Namespace) -> Decrypt:
     return decrypt
 
 
-def parse(line: bytes) -> Json:
+def parse(line: str) -> Json:
     try:
         row = json.loads(line)
     except ValueError:
@@ -89,6 +90,9 @@ def resume(output: BinaryIO, key_arn: str) -> set[bytes]:
     finished, length = set(), 0
     output.seek(0)
     for line in output:
+        if line.isspace():
+            length += len(line)
+            continue
         if not OUTPUT_START.startswith(line[: len(OUTPUT_START)]):
             raise NotMoved("the output file contains something else")
         if not line.endswith(b"\n"):
@@ -118,9 +122,11 @@ def reencrypt_all(options: argparse.Namespace, report: Report) -> None:
     target = Meridian(options, options.region)
     key_arn = target.describe(options.to_key)["Arn"]
     written = skipped = 0
-    with options.input.open("rb") as lines, options.output.open("a+b") as output:
+    with open_json(options.input) as lines, options.output.open("a+b") as output:
         finished = resume(output, key_arn)
         for number, line in enumerate(lines, 1):
+            if line.isspace():
+                continue
             blob = None
             with report.attempt(f"line {number}"):
                 row = parse(line)

@@ -163,7 +163,8 @@ def test_a_reviewed_policy_counts_only_until_the_original_changes(migration, aws
     assert "still names the AWS key" in migration.run(COPY, fails=True)
     assert migration.key_count() == 0
     # Meridian stores this principal and this action in a different form.
-    file.write_text(policy(statements[0] | {"Principal": {"AWS": account}}, deny(["kms:Encrypt"])))
+    reviewed = policy(statements[0] | {"Principal": {"AWS": account}}, deny(["kms:Encrypt"]))
+    file.write_text(reviewed, encoding="utf-16")
     migration.run(COPY)
     with refused("AccessDeniedException"):
         migration.kms.encrypt(KeyId="alias/orders", Plaintext=b"x")
@@ -277,6 +278,20 @@ def test_data_keys_are_reencrypted_with_their_context(migration, aws):
     file.write_text("someone's notes")
     assert "something else" in migration.follow_guide("reencrypt.py", "from_aws", fails=True)
     assert file.read_text() == "someone's notes"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_input_may_have_blank_lines_and_a_byte_order_mark(migration, aws, encoding):
+    for kms in (aws, migration.kms):
+        new_aliased_key(kms, "alias/orders")
+    blob = b64(aws.encrypt(KeyId="alias/orders", Plaintext=b"kept")["CiphertextBlob"])
+    text = "".join(f'{{"id": "{it}", "ciphertext": "{blob}"}}\r\n\r\n' for it in "aé")
+    (migration.directory / "old.jsonl").write_bytes(text.encode(encoding))
+    migration.follow_guide("reencrypt.py", "from_aws")
+    assert migration.decrypt_results() == [("a", b"kept"), ("é", b"kept")]
+    with (migration.directory / "new.jsonl").open("a") as file:
+        file.write("\n")
+    assert "2 already done" in migration.follow_guide("reencrypt.py", "from_aws")
 
 
 def test_a_failed_write_stops_the_reencryption(migration, aws):

@@ -150,7 +150,7 @@ def test_a_copy_of_another_key_fails_the_check(migration, vault):
 def write_strict_policy(migration):
     no_grants = {"Effect": "Deny", "Principal": "*", "Action": "kms:CreateGrant", "Resource": "*"}
     strict = policy(allow_account(migration.account), no_grants)
-    (migration.directory / "policy.json").write_text(strict)
+    (migration.directory / "policy.json").write_text(strict, encoding="utf-8-sig")
     return no_grants
 
 
