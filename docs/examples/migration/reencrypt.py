@@ -7,11 +7,13 @@ only in this process's memory. A rerun skips finished lines. See docs/guides/mig
 
 import argparse
 import base64
+import dataclasses
 import hashlib
 import json
+import os
 import pathlib
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import BinaryIO
 
 from migration_support import (
@@ -33,13 +35,28 @@ FIELDS = {"id", "ciphertext", "context", *VAULT_FIELDS}
 OUTPUT_START = b'{"new_ciphertext": '
 PLAINTEXT_BYTES_MAX = 4096
 
-Decrypt = Callable[[Json], bytes]
+# What Vault says when an RSA ciphertext doesn't have the padding that the request names.
+WRONG_PADDING = "failed to RSA decrypt"
+
+
+@dataclasses.dataclass(frozen=True)
+class Decrypted:
+    plaintext: bytes = dataclasses.field(repr=False)
+    # False for PKCS#1 v1.5, where one in a few hundred ciphertexts of other keys decrypts to noise.
+    proves_key: bool = True
+
+
+class ForeignCiphertext(NotMoved):
+    """An RSA ciphertext that is damaged or belongs to another key."""
+
+
+Decrypt = Callable[[Json], Decrypted]
 
 
 def aws_decrypter(options: argparse.Namespace) -> Decrypt:
     aws = connect("kms", options.aws_profile, options.aws_endpoint, options.region)
 
-    def decrypt(row: Json) -> bytes:
+    def decrypt(row: Json) -> Decrypted:
         try:
             blob = base64.b64decode(row["ciphertext"], validate=True)
         except ValueError:
@@ -48,7 +65,7 @@ def aws_decrypter(options: argparse.Namespace) -> Decrypt:
         request = {"KeyId": options.from_key, "EncryptionAlgorithm": options.aws_algorithm}
         if options.aws_algorithm == "SYMMETRIC_DEFAULT":
             request["EncryptionContext"] = row.get("context", {})
-        return bytes(aws.decrypt(CiphertextBlob=blob, **request)["Plaintext"])
+        return Decrypted(aws.decrypt(CiphertextBlob=blob, **request)["Plaintext"])
 
     return decrypt
 
@@ -56,13 +73,22 @@ def aws_decrypter(options: argparse.Namespace) -> Decrypt:
 def vault_decrypter(options: argparse.Namespace) -> Decrypt:
     vault = Vault(options.vault_address, options.vault_mount)
 
-    def decrypt(row: Json) -> bytes:
-        binding = {theirs: row[ours] for ours, theirs in VAULT_FIELDS.items() if ours in row}
-        if binding and not row.get("context"):
+    def decrypt(row: Json) -> Decrypted:
+        request = {theirs: row[ours] for ours, theirs in VAULT_FIELDS.items() if ours in row}
+        if request and not row.get("context"):
             raise NotMoved('add a "context", or the new ciphertext would be bound to nothing')
-        path = f"decrypt/{options.from_key}"
-        answer = vault.call("POST", path, ciphertext=row["ciphertext"], **binding)
-        return base64.b64decode(answer["plaintext"])
+        request["ciphertext"] = row["ciphertext"]
+        # An RSA ciphertext doesn't name its padding. Vault's default, OAEP, has to come first,
+        # because an OAEP ciphertext can pass for PKCS#1 v1.5, but not the other way around.
+        for padding in ({}, {"padding_scheme": "pkcs1v15"}):
+            try:
+                answer = vault.call("POST", f"decrypt/{options.from_key}", **request, **padding)
+            except NotMoved as refusal:
+                if WRONG_PADDING not in str(refusal):
+                    raise
+            else:
+                return Decrypted(base64.b64decode(answer["plaintext"]), proves_key=not padding)
+        raise ForeignCiphertext(f"{options.from_key} can't decrypt it with either RSA padding")
 
     return decrypt
 
@@ -117,31 +143,70 @@ def encrypt(kms: Client, key_arn: str, plaintext: bytes, row: Json) -> bytes:
     return blob
 
 
+class Reencryption:
+    """One run, which appends to the output file."""
+
+    def __init__(
+        self, decrypt: Decrypt, kms: Client, key_arn: str, output: BinaryIO, report: Report
+    ) -> None:
+        self.decrypt, self.kms, self.key_arn = decrypt, kms, key_arn
+        self.output, self.report = output, report
+        self.finished = resume(output, key_arn)
+        self.written = self.skipped = 0
+        self.saw_foreign_ciphertext = False
+        self.postponed: list[tuple[int, str]] = []
+
+    def convert_all(self, lines: Iterable[str]) -> None:
+        for number, line in enumerate(lines, 1):
+            if not line.isspace():
+                self.convert_line(number, line, is_input_checked=False)
+        for number, line in self.postponed:
+            self.convert_line(number, line, is_input_checked=True)
+        # The user may delete the old ciphertexts as soon as the script has reported success.
+        os.fsync(self.output.fileno())
+
+    def convert_line(self, number: int, line: str, is_input_checked: bool) -> None:
+        blob = None
+        with self.report.attempt(f"line {number}"):
+            row = parse(line)
+            if identity(row) in self.finished:
+                self.skipped += 1
+                return
+            try:
+                decrypted = self.decrypt(row)
+            except ForeignCiphertext:
+                self.saw_foreign_ciphertext = True
+                raise
+            # Only the other lines can show that the key is wrong, and this plaintext is noise.
+            if not decrypted.proves_key and not is_input_checked:
+                self.postponed.append((number, line))
+                return
+            if not decrypted.proves_key and self.saw_foreign_ciphertext:
+                raise NotMoved(
+                    "a pkcs1v15 ciphertext can decrypt to noise with the wrong key, and other "
+                    "lines don't belong to this key. Check --from-key and your export"
+                )
+            blob = encrypt(self.kms, self.key_arn, decrypted.plaintext, row)
+        # A failed write stops the script, so only the last line can be incomplete.
+        if blob:
+            result = {"new_ciphertext": to_base64(blob), "new_key": self.key_arn} | row
+            self.output.write(json.dumps(result).encode() + b"\n")
+            self.output.flush()
+            self.finished.add(identity(row))
+            self.written += 1
+
+
 def reencrypt_all(options: argparse.Namespace, report: Report) -> None:
     decrypt = vault_decrypter(options) if options.vault_address else aws_decrypter(options)
     target = Meridian(options, options.region)
-    key_arn = target.describe(options.to_key)["Arn"]
-    written = skipped = 0
+    key = target.describe(options.to_key)
+    # Don't decrypt anything for a key that can't encrypt it again.
+    if key["KeySpec"] != "SYMMETRIC_DEFAULT" or not key["Enabled"]:
+        raise NotMoved(f"{options.to_key} isn't an enabled symmetric encryption key")
     with open_json(options.input) as lines, options.output.open("a+b") as output:
-        finished = resume(output, key_arn)
-        for number, line in enumerate(lines, 1):
-            if line.isspace():
-                continue
-            blob = None
-            with report.attempt(f"line {number}"):
-                row = parse(line)
-                if identity(row) in finished:
-                    skipped += 1
-                    continue
-                blob = encrypt(target.kms, key_arn, decrypt(row), row)
-            # A failed write stops the script, so only the last line can be incomplete.
-            if blob:
-                result = {"new_ciphertext": to_base64(blob), "new_key": key_arn} | row
-                output.write(json.dumps(result).encode() + b"\n")
-                output.flush()
-                finished.add(identity(row))
-                written += 1
-    print(f"{written} re-encrypted, {skipped} already done, {report.problems} failed")
+        run = Reencryption(decrypt, target.kms, key["Arn"], output, report)
+        run.convert_all(lines)
+    print(f"{run.written} re-encrypted, {run.skipped} already done, {report.problems} failed")
 
 
 def main() -> int:

@@ -307,6 +307,14 @@ def test_a_failed_write_stops_the_reencryption(migration, aws):
     assert migration.decrypt_results() == [(it, b"x" * 4096) for it in range(4)]
 
 
+def test_nothing_is_decrypted_for_a_key_that_cannot_encrypt(migration):
+    new_aliased_key(migration.kms, "alias/orders", Origin="EXTERNAL")
+    migration.write_rows([{"id": 1, "ciphertext": "AAAA"}])
+    output = migration.follow_guide("reencrypt.py", "from_aws", fails=True)
+    assert "isn't an enabled symmetric" in output
+    assert not (migration.directory / "new.jsonl").exists()
+
+
 def test_rsa_ciphertexts_are_reencrypted(migration, aws):
     new_aliased_key(aws, "alias/rsa", KeySpec="RSA_2048", KeyUsage="ENCRYPT_DECRYPT")
     new_aliased_key(migration.kms, "alias/orders")

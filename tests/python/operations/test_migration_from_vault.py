@@ -348,3 +348,21 @@ def test_ciphertexts_of_all_versions_are_reencrypted(migration, vault):
     assert re.findall(r"NOT MOVED line (\d)", output) == ["3", "4"]
     assert "secret" not in output and b64(b"secret") not in output
     assert migration.decrypt_results() == [(1, b"first"), (2, b"second")]
+
+
+def test_rsa_ciphertexts_are_reencrypted_whatever_their_padding(migration, vault):
+    vault.create("orders", "rsa-2048", exportable=False)
+    new_aliased_key(migration.kms, "alias/orders")
+    rows = [
+        {"id": it, "ciphertext": vault.encrypt("orders", it.encode(), padding_scheme=it)}
+        for it in ("pkcs1v15", "oaep")
+    ]
+    # If one line belongs to another key, so may a line that happens to pass for PKCS#1 v1.5.
+    foreign = {"id": "foreign", "ciphertext": "vault:v1:" + b64(bytes(256))}
+    migration.write_rows([*rows, foreign])
+    output = migration.follow_guide("reencrypt.py", "VAULT_ADDR", fails=True)
+    assert re.findall(r"NOT MOVED line (\d)", output) == ["3", "1"]
+    assert migration.decrypt_results() == [("oaep", b"oaep")]
+    migration.write_rows(rows)
+    migration.follow_guide("reencrypt.py", "VAULT_ADDR")
+    assert migration.decrypt_results() == [("oaep", b"oaep"), ("pkcs1v15", b"pkcs1v15")]
