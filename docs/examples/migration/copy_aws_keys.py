@@ -6,20 +6,26 @@ See docs/guides/migration.md.
 """
 
 import argparse
+import hashlib
 import json
 import pathlib
 import re
 import sys
 from collections.abc import Iterator
-from typing import Any
 
+from migration_changes import Changes, all_or_nothing
 from migration_support import (
+    CHECK_MESSAGE,
+    EXPIRY_TAG,
+    MATERIAL_TAG,
     SOURCE_TAG,
     Client,
     Json,
     Meridian,
     NotMoved,
     Report,
+    as_list,
+    check_alias,
     connect,
     fingerprint,
     list_all,
@@ -28,6 +34,7 @@ from migration_support import (
     read_policy_file,
     read_tags,
     replica_regions,
+    tag_list,
 )
 
 # Condition keys that depend only on the request, or on names and settings that the copy keeps.
@@ -41,10 +48,6 @@ PORTABLE_CONDITION = re.compile(
 )
 # Key ARNs, the unique IDs of users and roles, and policy variables.
 CHANGING_VALUE = re.compile(r':key/[^"]*|\b(?:AIDA|AROA)[A-Z0-9]{12,}|\$\{[^}]*\}')
-
-
-def as_list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [value]
 
 
 def parts_to_review(policy: str) -> Iterator[str]:
@@ -63,6 +66,10 @@ def read_rotation_days(kms: Client, key: Json) -> int | None:
         return None
     status = kms.get_key_rotation_status(KeyId=key["Arn"])
     return status.get("RotationPeriodInDays", 365) if status["KeyRotationEnabled"] else None
+
+
+def read_alias_names(kms: Client, key: Json) -> set[str]:
+    return {it["AliasName"] for it in list_all(kms, "list_aliases", "Aliases", KeyId=key["Arn"])}
 
 
 def is_replica(key: Json) -> bool:
@@ -91,7 +98,8 @@ class Copier:
         # Read everything first, so that a missing permission can't leave an incomplete copy.
         policy = self.choose_policy(key)
         days = read_rotation_days(self.aws, key)
-        aliases = list_all(self.aws, "list_aliases", "Aliases", KeyId=key["Arn"])
+        aliases = read_alias_names(self.aws, key)
+        material = self.describe_material(key)
         tags = read_tags(self.aws, key) | {SOURCE_TAG: key["Arn"]}
         for name in [name for name in tags if name.lower().startswith("aws:")]:
             self.report.problem(key["Arn"], f"the tag {name}, which only AWS can set")
@@ -100,24 +108,57 @@ class Copier:
             grantee = grant.get("GranteePrincipal") or grant.get("GranteeServicePrincipal")
             self.report.problem(key["Arn"], f"the grant {grant['GrantId']} for {grantee}")
 
-        copy = self.target.find_copy(key["Arn"]) or self.create(key, policy, tags)
-        if fingerprint(read_policy(self.target.kms, copy)) != fingerprint(policy):
-            raise NotMoved(f"its copy {copy['KeyId']} has a different policy")
-        if read_tags(self.target.kms, copy) != tags:
-            raise NotMoved(f"its copy {copy['KeyId']} has different tags")
-        if days and not is_replica(copy) and read_rotation_days(self.target.kms, copy) != days:
-            self.target.kms.enable_key_rotation(KeyId=copy["Arn"], RotationPeriodInDays=days)
+        copy = self.target.find_copy(key["Arn"])
+        if copy:
+            self.check_copy(copy, policy, tags, material)
+        else:
+            self.target.check_never_deleted(key["Arn"])
+        existing = self.target.read_aliases()
         for alias in aliases:
-            with self.report.attempt(key["Arn"]):
-                self.target.add_alias(alias["AliasName"], copy["KeyId"])
-        names = {alias["AliasName"] for alias in aliases}
-        for alias in list_all(self.target.kms, "list_aliases", "Aliases", KeyId=copy["Arn"]):
-            if alias["AliasName"] not in names:  # An IAM policy may grant access by alias.
-                self.report.problem(key["Arn"], f"only its copy has {alias['AliasName']}")
+            check_alias(alias, existing, [copy["KeyId"]] if copy else [])
+
+        with all_or_nothing() as changes:
+            copy = copy or self.create(changes, key, policy, tags)
+            changes.record_copy(self.target, key["Arn"], copy["KeyId"], material)
+            if days and not is_replica(copy) and read_rotation_days(self.target.kms, copy) != days:
+                self.target.kms.enable_key_rotation(KeyId=copy["Arn"], RotationPeriodInDays=days)
+            for alias in sorted(aliases):
+                changes.point_alias(self.target, alias, existing.get(alias), copy["KeyId"])
         print(f"{key['Arn']} -> {copy['Arn']}")
+        self.report_remaining_work(key, copy, aliases)
+
+    def describe_material(self, key: Json) -> dict[str, str]:
+        """Returns what import_key_material.py needs to know about imported material."""
+        material = {EXPIRY_TAG: key["ValidTo"].isoformat()} if "ValidTo" in key else {}
+        if key["Origin"] == "EXTERNAL" and key["KeySpec"] != "SYMMETRIC_DEFAULT":
+            material[MATERIAL_TAG] = material_check(self.aws, key)
+        return material
+
+    def check_copy(
+        self, copy: Json, policy: str, tags: dict[str, str], material: dict[str, str]
+    ) -> None:
+        """Keeps aliases from leading applications to a copy that is revoked or different."""
+        kms = self.target.kms
+        if copy["KeyState"] not in ("Enabled", "PendingImport"):
+            raise NotMoved(f"the state of its copy is {copy['KeyState']}")
+        if fingerprint(read_policy(kms, copy)) != fingerprint(policy):
+            raise NotMoved(f"its copy {copy['KeyId']} has a different policy")
+        if read_tags(kms, copy) != tags:
+            raise NotMoved(f"its copy {copy['KeyId']} has different tags")
+        is_comparable = MATERIAL_TAG in material and copy["Enabled"]
+        if is_comparable and material_check(kms, copy) != material[MATERIAL_TAG]:
+            raise NotMoved(f"its copy {copy['KeyId']} has different key material")
+
+    def report_remaining_work(self, key: Json, copy: Json, aliases: set[str]) -> None:
+        # An IAM policy may grant access by alias.
+        for alias in sorted(read_alias_names(self.target.kms, copy) - aliases):
+            self.report.problem(key["Arn"], f"only its copy has {alias}")
         for region in sorted(replica_regions(key) - replica_regions(copy) - {self.target.region}):
             self.report.problem(key["Arn"], f"its replica; run the script for {region} too")
-        self.check_material(key, copy)
+        if copy["KeyState"] == "PendingImport":
+            raise NotMoved(f"its key material; run import_key_material.py for {copy['KeyId']}")
+        if key.get("ValidTo") != copy.get("ValidTo"):
+            raise NotMoved(f"the expiry of its key material, {key.get('ValidTo', 'never')}")
 
     def check_copyable(self, key: Json) -> None:
         if key["AWSAccountId"] != self.account:
@@ -151,43 +192,32 @@ class Copier:
             )
         return policy
 
-    def create(self, key: Json, policy: str, tags: dict[str, str]) -> Json:
+    def create(self, changes: Changes, key: Json, policy: str, tags: dict[str, str]) -> Json:
         # The policy is part of this request, so the copy never has a more permissive one.
         request = {
             "Policy": policy,
             "Description": key["Description"],
-            "Tags": [{"TagKey": name, "TagValue": value} for name, value in tags.items()],
+            "Tags": tag_list(tags),
         }
         if not is_replica(key):
             request |= {it: key[it] for it in ("KeySpec", "KeyUsage", "Origin", "MultiRegion")}
-            created: Json = self.target.kms.create_key(**request)["KeyMetadata"]
-            return created
+            return changes.create_key(self.target, request)
         original = key["MultiRegionConfiguration"]["PrimaryKey"]
         home = Meridian(self.options, original["Region"])
         primary = home.find_copy(original["Arn"])
         if not primary:
             raise NotMoved(f"it's a replica; run the script for {home.region} first")
-        home.kms.replicate_key(KeyId=primary["Arn"], ReplicaRegion=self.target.region, **request)
-        return self.target.await_replica(primary["KeyId"])
-
-    def check_material(self, key: Json, copy: Json) -> None:
-        if copy["KeyState"] == "PendingImport":
-            raise NotMoved(f"its key material; run import_key_material.py for {copy['KeyId']}")
-        if copy["KeyState"] != "Enabled":
-            raise NotMoved(f"the state of its copy is {copy['KeyState']}")
-        if key.get("ValidTo") != copy.get("ValidTo"):
-            raise NotMoved(f"the expiry of its key material, {key.get('ValidTo', 'never')}")
-        is_comparable = key["Origin"] == "EXTERNAL" and key["KeySpec"] != "SYMMETRIC_DEFAULT"
-        if is_comparable and sample(self.aws, key) != sample(self.target.kms, copy):
-            raise NotMoved(f"its copy {copy['KeyId']} has different key material")
+        return changes.replicate_key(home, primary, self.target, request)
 
 
-def sample(kms: Client, key: Json) -> bytes:
+def material_check(kms: Client, key: Json) -> str:
     """Returns a value that two keys share only if they have the same material."""
-    if key["KeyUsage"] != "GENERATE_VERIFY_MAC":
-        return bytes(kms.get_public_key(KeyId=key["Arn"])["PublicKey"])
-    request = {"Message": b"Meridian migration check", "MacAlgorithm": key["MacAlgorithms"][0]}
-    return bytes(kms.generate_mac(KeyId=key["Arn"], **request)["Mac"])
+    if key["KeyUsage"] == "GENERATE_VERIFY_MAC":
+        request = {"Message": CHECK_MESSAGE, "MacAlgorithm": key["MacAlgorithms"][0]}
+        sample = kms.generate_mac(KeyId=key["Arn"], **request)["Mac"]
+    else:
+        sample = kms.get_public_key(KeyId=key["Arn"])["PublicKey"]
+    return hashlib.sha256(sample).hexdigest()
 
 
 def main() -> int:

@@ -15,7 +15,7 @@ import sys
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Any
 
 import boto3
@@ -27,10 +27,25 @@ Client = Any  # boto3 has no type annotations
 
 # Each copy gets this tag in the request that creates it, so a rerun can always find the copy.
 SOURCE_TAG = "migrated-from"
+# A key's tags are deleted with the key, so an empty log group remembers each copy. The name of
+# the log group ends with the copy's ID, and this tag names the source.
+RECORD_TAG = "migration-source"
+RECORD_PREFIX = "/meridian/migration/"
+# The record of a copy that waits for imported material has these tags too.
+EXPIRY_TAG, MATERIAL_TAG = "material-valid-to", "material-check"
+# Two HMAC keys have the same material if they give this message the same MAC.
+CHECK_MESSAGE = b"Meridian migration check"
 
 
 class NotMoved(Exception):
     """The reason why something wasn't moved. It never contains plaintext."""
+
+
+class StaysBehind(NotMoved):
+    """Something that mustn't move, because the user has revoked it."""
+
+
+FAILURES = (NotMoved, OSError, botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError)
 
 
 class Report:
@@ -46,10 +61,9 @@ class Report:
     @contextlib.contextmanager
     def attempt(self, subject: str) -> Iterator[None]:
         """Reports a failure, and lets the script continue with the next item."""
-        errors = botocore.exceptions
         try:
             yield
-        except (NotMoved, OSError, errors.BotoCoreError, errors.ClientError) as error:
+        except FAILURES as error:
             self.problem(subject, error)
 
     def exit_code(self) -> int:
@@ -102,8 +116,9 @@ def read_policy_file(path: pathlib.Path) -> str:
         document = json.loads(policy)
     except ValueError as error:
         raise NotMoved(f"{path} isn't valid JSON: {error}") from None
-    if not isinstance(document, dict) or not isinstance(document.get("Statement"), dict | list):
-        raise NotMoved(f"{path} isn't a key policy, because it has no Statement")
+    statements = document.get("Statement") if isinstance(document, dict) else None
+    if not all(isinstance(statement, dict) for statement in as_list(statements)):
+        raise NotMoved(f"{path} isn't a key policy, because it has no valid Statement")
     return policy
 
 
@@ -135,6 +150,20 @@ def read_tags(kms: Client, key: Json) -> dict[str, str]:
     return {tag["TagKey"]: tag["TagValue"] for tag in tags}
 
 
+def tag_list(tags: dict[str, str]) -> list[Json]:
+    return [{"TagKey": name, "TagValue": value} for name, value in tags.items()]
+
+
+def as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]
+
+
+def account_policy(account: str, actions: str | list[str]) -> str:
+    """Returns a key policy that leaves these actions to IAM, and allows no others."""
+    statement = {"Effect": "Allow", "Principal": {"AWS": account}, "Action": actions}
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement | {"Resource": "*"}]})
+
+
 def replica_regions(key: Json) -> set[str]:
     return {it["Region"] for it in key.get("MultiRegionConfiguration", {}).get("ReplicaKeys", [])}
 
@@ -147,25 +176,49 @@ class Meridian:
         self.place = (options.meridian_profile, options.meridian_endpoint, region)
         self.kms = connect("kms", *self.place)
         self.tagging = connect("resourcegroupstaggingapi", *self.place)
+        self.logs = connect("logs", *self.place)
 
     def describe(self, key: str) -> Json:
         metadata: Json = self.kms.describe_key(KeyId=key)["KeyMetadata"]
         return metadata
 
-    def find_copy(self, source: str) -> Json | None:
-        """Returns the key that an earlier run created, even if it's being deleted."""
-        tagged = list_all(
+    def find_tagged(self, resource_type: str, tag: str, value: str) -> list[Json]:
+        return list_all(
             self.tagging,
             "get_resources",
             "ResourceTagMappingList",
-            ResourceTypeFilters=["kms:key"],
-            TagFilters=[{"Key": SOURCE_TAG, "Values": [source]}],
+            ResourceTypeFilters=[resource_type],
+            TagFilters=[{"Key": tag, "Values": [value]}],
         )
+
+    def find_copy(self, source: str) -> Json | None:
+        """Returns the key that an earlier run created, even if it's being deleted."""
+        tagged = self.find_tagged("kms:key", SOURCE_TAG, source)
         keys = [self.describe(resource["ResourceARN"]) for resource in tagged]
         if len(keys) > 1:
             ids = ", ".join(key["KeyId"] for key in keys)
             raise NotMoved(f"several keys are tagged as its copy ({ids}); untag all but one")
         return keys[0] if keys else None
+
+    def find_records(self, source: str) -> dict[str, dict[str, str]]:
+        """Returns the ID of every copy that has been made, with the tags of its record."""
+        return {
+            record["ResourceARN"].rpartition("/")[2]: {
+                tag["Key"]: tag["Value"] for tag in record["Tags"]
+            }
+            for record in self.find_tagged("logs:log-group", RECORD_TAG, source)
+        }
+
+    def check_never_deleted(self, source: str) -> None:
+        """Keeps a new copy from bringing back a key that the user has deleted."""
+        for key_id in self.find_records(source):
+            try:
+                self.describe(key_id)
+            except self.kms.exceptions.NotFoundException:
+                raise StaysBehind(
+                    f"its copy {key_id} has been deleted. If you want a new copy, "
+                    f"delete the log group {RECORD_PREFIX}{key_id} in {self.region}"
+                ) from None
 
     def await_replica(self, key_id: str) -> Json:
         """Waits until a new replica has arrived in this Region."""
@@ -176,17 +229,27 @@ class Meridian:
             time.sleep(0.2)
         raise NotMoved(f"the replica hasn't arrived in {self.region} after a minute")
 
-    def alias_target(self, alias: str) -> str | None:
+    def read_aliases(self) -> dict[str, str]:
+        """Returns the ID of the key that each alias points to."""
         aliases = list_all(self.kms, "list_aliases", "Aliases")
-        return next((it.get("TargetKeyId") for it in aliases if it["AliasName"] == alias), None)
+        return {it["AliasName"]: it["TargetKeyId"] for it in aliases if "TargetKeyId" in it}
 
-    def add_alias(self, alias: str, key_id: str) -> None:
-        """Creates the alias, but never takes it away from another key."""
-        target = self.alias_target(alias)
-        if target is None:
-            self.kms.create_alias(AliasName=alias, TargetKeyId=key_id)
-        elif target != key_id:
-            raise NotMoved(f"{alias} already points to another key, {target}")
+
+def check_alias(alias: str, aliases: dict[str, str], own_keys: Container[str]) -> None:
+    """Refuses an alias that Meridian would refuse, or that another key has."""
+    if not re.fullmatch(r"alias/(?!aws/)[A-Za-z0-9/_-]{1,250}", alias):
+        raise NotMoved(
+            f"{alias} isn't a valid alias. Write alias/ and up to 250 letters, digits, "
+            "hyphens, underscores and slashes, which don't begin with aws/"
+        )
+    if alias in aliases and aliases[alias] not in own_keys:
+        raise NotMoved(f"{alias} already points to another key, {aliases[alias]}")
+
+
+class VaultRefusal(NotMoved):
+    def __init__(self, path: str, status: int, reason: str) -> None:
+        super().__init__(f"Vault refused {path} with status {status}: {reason}")
+        self.status = status
 
 
 class Vault:
@@ -212,4 +275,12 @@ class Vault:
             if (method, error.code) == ("GET", 404):
                 return {}
             reason = error.read().decode(errors="replace").strip()
-            raise NotMoved(f"Vault refused {path} with status {error.code}: {reason}") from None
+            raise VaultRefusal(path, error.code, reason) from None
+
+    def check_allowed(self, method: str, path: str) -> None:
+        """Tests a permission with a request that lacks its parameters or names a missing key."""
+        try:
+            self.call(method, path)
+        except VaultRefusal as refusal:
+            if refusal.status == 403:
+                raise

@@ -5,21 +5,24 @@ is a temporary key with Meridian's public wrapping key. See docs/guides/migratio
 """
 
 import argparse
-import base64
+import dataclasses
+import enum
 import json
-import os
 import pathlib
 import sys
-import textwrap
 
+from migration_changes import Changes, all_or_nothing
 from migration_support import (
     SOURCE_TAG,
-    Client,
     Json,
     Meridian,
     NotMoved,
     Report,
-    Vault,
+    StaysBehind,
+    account_policy,
+    as_list,
+    check_alias,
+    connect,
     fingerprint,
     new_parser,
     normalize,
@@ -27,225 +30,330 @@ from migration_support import (
     read_policy_file,
     read_tags,
     replica_regions,
-    to_base64,
+    tag_list,
 )
+from transit_key import TransitKey, default_alias
 
 # A new copy has this tag until its one import begins, so that no rerun restores deleted material.
 PENDING_TAG = "migration-pending"
 
-# For each type of signing key: the KeySpec, a signing algorithm, and Vault's name for its hash.
-SIGNING_KEYS = {
-    "rsa-2048": ("RSA_2048", "RSASSA_PKCS1_V1_5_SHA_256", "sha2-256"),
-    "rsa-3072": ("RSA_3072", "RSASSA_PKCS1_V1_5_SHA_256", "sha2-256"),
-    "rsa-4096": ("RSA_4096", "RSASSA_PKCS1_V1_5_SHA_256", "sha2-256"),
-    "ecdsa-p256": ("ECC_NIST_P256", "ECDSA_SHA_256", "sha2-256"),
-    "ecdsa-p384": ("ECC_NIST_P384", "ECDSA_SHA_384", "sha2-384"),
-    "ecdsa-p521": ("ECC_NIST_P521", "ECDSA_SHA_512", "sha2-512"),
-    "ed25519": ("ECC_NIST_EDWARDS25519", "ED25519_SHA_512", None),
+# These policy statements do in Meridian what min_encryption_version and min_decryption_version do
+# in Vault.
+RETIRED: Json = {
+    "Sid": "RetiredInVault",
+    "Effect": "Deny",
+    "Principal": "*",
+    "Action": ["kms:Sign", "kms:GenerateMac", "kms:Encrypt", "kms:ReEncryptTo"],
+    "Resource": "*",
+}
+REVOKED: Json = RETIRED | {
+    "Sid": "RevokedInVault",
+    "Action": ["kms:Verify", "kms:VerifyMac", "kms:Decrypt", "kms:ReEncryptFrom"],
 }
 
 
-def choose_spec(key: Json, options: argparse.Namespace) -> tuple[str, str]:
-    """Returns the KeySpec and KeyUsage of the copy."""
-    if key["derived"]:
-        raise NotMoved("Meridian can't derive a key for each context")
-    if key["type"] == "hmac":
-        bits = 8 * key.get("key_size", 0)
-        if bits and bits != options.hmac_bits:
-            raise NotMoved(f"it has {bits} bits, but its hash (--hmac-bits) must be just as long")
-        return f"HMAC_{options.hmac_bits}", "GENERATE_VERIFY_MAC"
-    if key["type"] not in SIGNING_KEYS:
-        raise NotMoved(
-            f"Meridian can't read or verify the output of {key['type']} keys. "
-            "Create a new key, and move your ciphertexts with reencrypt.py"
-        )
-    if not key["type"].startswith("rsa-"):
-        return SIGNING_KEYS[key["type"]][0], "SIGN_VERIFY"
-    if not options.rsa_usage:
-        raise NotMoved("an RSA key either signs or encrypts in Meridian; choose with --rsa-usage")
-    return SIGNING_KEYS[key["type"]][0], options.rsa_usage
+def with_restrictions(policy: str, restrictions: list[Json]) -> str:
+    """Replaces the statements that this script has added."""
+    document = json.loads(policy)
+    own = (RETIRED["Sid"], REVOKED["Sid"])
+    others = [it for it in as_list(document["Statement"]) if it.get("Sid") not in own]
+    return json.dumps(document | {"Statement": others + restrictions})
 
 
-def has_default_policy(kms: Client, key: Json) -> bool:
-    statement = normalize(json.loads(read_policy(kms, key)))["Statement"]
-    default = {"Sid": "", "Effect": "Allow", "Principal": {"AWS": key["AWSAccountId"]}}
-    default |= {"Action": "kms:*", "Resource": "*"}
-    return isinstance(statement, dict) and statement | {"Sid": ""} == default
+def restrictions_in(policy: str) -> list[Json]:
+    statements = [normalize(it) for it in as_list(json.loads(policy)["Statement"])]
+    return [it for it in (RETIRED, REVOKED) if normalize(it) in statements]
+
+
+def is_default_policy(policy: str, account: str) -> bool:
+    statement = normalize(json.loads(policy))["Statement"]
+    default = normalize(json.loads(account_policy(account, "kms:*")))["Statement"]
+    return isinstance(statement, dict) and statement | {"Sid": ""} == default | {"Sid": ""}
+
+
+class Step(enum.Enum):
+    """What the checks have decided for a copy."""
+
+    CREATE = enum.auto()
+    FINISH_IMPORT = enum.auto()
+    KEEP_VERIFIED = enum.auto()
+    KEEP_RETIRED = enum.auto()
+    LEAVE_BEHIND = enum.auto()
+
+
+@dataclasses.dataclass
+class Copy:
+    """One version of the transit key in one Region. `key` is empty until the copy exists."""
+
+    target: Meridian
+    version: int
+    key: Json
+    policy: str
+    step: Step = Step.LEAVE_BEHIND
+    reason_to_stay: str = ""
+
+    @property
+    def key_id(self) -> str:
+        return str(self.key.get("KeyId", ""))
 
 
 class Move:
-    """The move of one transit key."""
+    """The move of one transit key. Only `carry_out` and the steps below it change anything."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        self.options = options
-        self.name = options.key
-        self.alias = options.alias or f"alias/{self.name}"
-        self.vault = Vault(options.vault_address, options.vault_mount)
-        self.key = self.vault.call("GET", f"keys/{self.name}")
-        if not self.key:
-            raise NotMoved("Vault has no such key")
-        self.spec, self.usage = choose_spec(self.key, options)
-        if not self.key["exportable"]:
-            raise NotMoved("it isn't exportable. Read the migration guide before you change that")
-        self.primary = Meridian(options, options.region)
-        self.checked_regions: set[str] = set()
+        self.transit = TransitKey(options)
+        self.alias: str = options.alias or default_alias(self.transit.name)
+        self.policy = read_policy_file(options.policy) if options.policy else None
+        self.regions = list(dict.fromkeys([options.region, *options.replica_regions]))
+        self.targets = [Meridian(options, region) for region in self.regions]
+        self.home = self.targets[0]
+        self.caller: Json = connect("sts", *self.home.place).get_caller_identity()
+        self.aliases = {target: target.read_aliases() for target in self.targets}
+        versions = range(1, self.transit.latest + 1)
+        self.copies = [self.find(target, it) for target in self.targets for it in versions]
 
-    def source(self, version: int) -> str:
-        return f"vault:{self.options.vault_mount}/{self.name}:v{version}:{self.spec}:{self.usage}"
+    def find(self, target: Meridian, version: int) -> Copy:
+        key = target.find_copy(self.transit.source(version))
+        return Copy(target, version, key or {}, read_policy(target.kms, key) if key else "")
 
-    def move_all(self, target: Meridian, report: Report) -> None:
-        first, latest = max(self.key["min_available_version"], 1), self.key["latest_version"]
-        if first > 1:
-            print(f"Vault has already trimmed the versions before v{first}.")
-        copies: dict[int, str] = {}
-        for version in range(first, latest + 1):
-            with report.attempt(f"{self.name} v{version} in {target.region}"):
-                copies[version] = self.move_version(target, version)
-        if latest not in copies:
+    def primary_of(self, copy: Copy) -> Copy:
+        return self.copies[copy.version - 1]
+
+    def version_alias(self, copy: Copy) -> str:
+        return f"{self.alias}/v{copy.version}"
+
+    def with_step(self, *steps: Step) -> list[Copy]:
+        return [copy for copy in self.copies if copy.step in steps]
+
+    def moving(self) -> list[Copy]:
+        return [copy for copy in self.copies if copy.step is not Step.LEAVE_BEHIND]
+
+    def restrictions_in_vault(self, version: int) -> list[Json]:
+        if self.transit.is_revoked(version):
+            return [RETIRED, REVOKED]
+        return [RETIRED] if self.transit.is_retired(version) else []
+
+    def lacks_restrictions(self, copy: Copy) -> bool:
+        needed = self.restrictions_in_vault(copy.version) if copy.key else []
+        return any(statement not in restrictions_in(copy.policy) for statement in needed)
+
+    def check(self) -> None:
+        for copy in self.copies:
+            try:
+                copy.step = self.choose_step(copy)
+            except StaysBehind as reason:
+                copy.reason_to_stay = str(reason)
+        self.check_aliases()
+        if self.with_step(Step.CREATE):
+            self.check_policy_flag()
+        if self.with_step(Step.CREATE) or any(map(self.lacks_restrictions, self.copies)):
+            self.check_regions_flag()
+        # This comes last, so that nobody makes a key exportable that can't move anyway.
+        if self.with_step(Step.CREATE, Step.FINISH_IMPORT):
+            self.transit.check_can_export()
+
+    def choose_step(self, copy: Copy) -> Step:
+        if copy.key and copy.key_id != self.primary_of(copy).key_id:
+            # The primary's deletion explains the difference, and leaves this version behind.
+            self.home.check_never_deleted(self.transit.source(copy.version))
+            raise NotMoved(
+                f"the copy {copy.key_id} of v{copy.version} in {copy.target.region} "
+                "belongs to another key; start over here too"
+            )
+        step = self.check_existing(copy) if copy.key else Step.CREATE
+        if step in (Step.CREATE, Step.FINISH_IMPORT):
+            self.check_may_import(copy)
+        return step
+
+    def check_existing(self, copy: Copy) -> Step:
+        """Verifies a copy that an earlier run has made."""
+        kms, state = copy.target.kms, copy.key["KeyState"]
+        restrictions = restrictions_in(copy.policy)
+        # Only the user may lift a restriction, because the key in Vault may have been replaced.
+        for statement in restrictions:
+            if statement not in self.restrictions_in_vault(copy.version):
+                raise StaysBehind(
+                    f"Vault allows more than its copy {copy.key_id}. If you want the same, "
+                    f"remove the statement {statement['Sid']} from the key policy"
+                )
+        has_alias = self.aliases[copy.target].get(self.version_alias(copy)) == copy.key_id
+        # A copy gets its alias and its restrictions only after it has been verified.
+        if self.transit.is_retired(copy.version) and (has_alias or restrictions):
+            if not restrictions:
+                self.check_before_retiring(copy)
+            return Step.KEEP_RETIRED
+        if self.policy and not self.has_requested_policy(copy):
+            raise NotMoved(f"the copy {copy.key_id} of v{copy.version} has a different policy")
+        if state in ("Creating", "PendingImport") and PENDING_TAG in read_tags(kms, copy.key):
+            return Step.FINISH_IMPORT
+        if state != "Enabled":
+            raise StaysBehind(f"its copy {copy.key_id} may have been revoked; it's {state}")
+        if self.transit.is_revoked(copy.version):
+            raise StaysBehind("Vault can't verify a version below min_decryption_version")
+        self.transit.check_same_key(kms, copy.key_id, copy.version)
+        return Step.KEEP_VERIFIED
+
+    def check_before_retiring(self, copy: Copy) -> None:
+        """Keeps another Vault's key of the same name from retiring a copy that is in use."""
+        if self.transit.is_revoked(copy.version) or not copy.key["Enabled"]:
             return
-        # After a rotation in Vault, the alias still points to an older version.
-        if target.alias_target(self.alias) in [copies[it] for it in copies if it != latest]:
-            target.kms.update_alias(AliasName=self.alias, TargetKeyId=copies[latest])
-        target.add_alias(self.alias, copies[latest])
+        kms = copy.target.kms
+        try:
+            self.transit.check_same_key(kms, copy.key_id, copy.version)
+        except kms.exceptions.ClientError as error:
+            # The user may already have blocked the copy.
+            if error.response["Error"]["Code"] != "AccessDeniedException":
+                raise
 
-    def is_retired(self, version: int) -> bool:
-        oldest: int = max(self.key["min_encryption_version"], self.key["min_decryption_version"])
-        return version < oldest
-
-    def move_version(self, target: Meridian, version: int) -> str:
-        copy, alias = target.find_copy(self.source(version)), f"{self.alias}/v{version}"
-        primary = self.primary.find_copy(self.source(version))
-        if copy and (not primary or primary["KeyId"] != copy["KeyId"]):
-            raise NotMoved(f"its copy {copy['KeyId']} belongs to another key; start over here too")
-        if copy and self.is_retired(version) and target.alias_target(alias) == copy["KeyId"]:
-            # The user may have blocked this copy since then, so it can't be checked again.
-            print(f"Already moved the retired {self.name} v{version}: {copy['Arn']}")
-            return str(copy["KeyId"])
-        if version < self.key["min_decryption_version"]:
-            raise NotMoved("Vault doesn't export versions below min_decryption_version")
-        copy = copy or self.create(target, version)
-        key_id: str = copy["KeyId"]
-        if self.options.policy and not self.has_requested_policy(target, copy):
-            raise NotMoved(f"its copy {key_id} has a different policy")
-        wrapper = f"meridian-import-{key_id}"
-        self.delete_wrapper(wrapper)  # An interrupted run may have left it behind.
-        is_empty = copy["KeyState"] in ("Creating", "PendingImport")
-        if is_empty and PENDING_TAG in read_tags(target.kms, copy):
-            if target.region != self.primary.region:
-                self.unrevoked_primary(version)
-            target.await_replica(key_id)
-            self.import_material(target.kms, key_id, version, wrapper)
-        elif copy["KeyState"] != "Enabled":
-            raise NotMoved(f"its copy {key_id} may have been revoked; it's {copy['KeyState']}")
-        if not self.is_same_key(target.kms, key_id, version):
-            raise NotMoved(f"its copy {key_id} has different key material")
-        target.add_alias(alias, key_id)
-        print(f"Moved and verified {self.name} v{version}: {copy['Arn']}")
-        if self.is_retired(version):
-            print(f"Vault has retired v{version}. Use its key policy to do the same in Meridian.")
-        return key_id
-
-    def has_requested_policy(self, target: Meridian, copy: Json) -> bool:
-        if not self.options.policy:
-            return has_default_policy(target.kms, copy)
-        requested = fingerprint(read_policy_file(self.options.policy))
-        return fingerprint(read_policy(target.kms, copy)) == requested
-
-    def check_flags(self, target: Meridian) -> None:
-        """Refuses flags that would give a new copy less protection than the existing ones have."""
-        if target.region in self.checked_regions:
+    def check_may_import(self, copy: Copy) -> None:
+        """Keeps an import from bringing back a version that was revoked on either side."""
+        if self.transit.is_revoked(copy.version):
+            raise StaysBehind("Vault doesn't export versions below min_decryption_version")
+        if not copy.key:
+            copy.target.check_never_deleted(self.transit.source(copy.version))
+        primary = self.primary_of(copy)
+        if copy is primary or primary.step is Step.CREATE:
             return
-        versions = range(1, self.key["latest_version"] + 1)
-        copies = {it: copy for it in versions if (copy := target.find_copy(self.source(it)))}
-        models = [copy for version, copy in copies.items() if not self.is_retired(version)]
-        # A retired copy's policy may deny its use, so it can only show that --policy is missing.
-        if not models and not self.options.policy:
-            models = list(copies.values())
+        is_enabled = primary.step is not Step.LEAVE_BEHIND and primary.key["Enabled"]
+        if not is_enabled and primary.step is not Step.FINISH_IMPORT:
+            raise StaysBehind(f"it has no enabled copy in {self.home.region}")
+        if not self.has_requested_policy(primary):
+            raise StaysBehind(f"its copy in {self.home.region} has a different policy")
+        if not primary.key["MultiRegion"]:
+            raise NotMoved(f"the copy of v{copy.version} was created without --replica-regions")
+
+    def check_aliases(self) -> None:
+        for copy in self.moving():
+            aliases = self.aliases[copy.target]
+            check_alias(self.version_alias(copy), aliases, [copy.key_id])
+            # After a rotation in Vault, the main alias still points to an older version.
+            versions = [it.key_id for it in self.copies if it.target is copy.target]
+            check_alias(self.alias, aliases, versions)
+
+    def has_requested_policy(self, copy: Copy) -> bool:
+        policy = with_restrictions(copy.policy, [])
+        if self.policy:
+            return fingerprint(policy) == fingerprint(with_restrictions(self.policy, []))
+        return is_default_policy(policy, self.caller["Account"])
+
+    def check_policy_flag(self) -> None:
+        """Keeps a new copy from getting less protection than the existing ones have."""
+        existing = [copy for copy in self.copies if copy.key]
+        models = [copy for copy in existing if not self.transit.is_retired(copy.version)]
+        # The user may have blocked a retired copy, so it can only show that --policy is missing.
+        if not models and not self.policy:
+            models = existing
         for copy in models:
-            if not self.has_requested_policy(target, copy):
+            if not self.has_requested_policy(copy):
                 raise NotMoved(
-                    f"the earlier copy {copy['Arn']} has a different policy; "
+                    f"the earlier copy {copy.key['Arn']} has a different policy; "
                     "pass --policy with the policy that versions in use should have"
                 )
-        regions = {self.primary.region, *self.options.replica_regions}
-        for copy in copies.values():
-            if missing := ",".join(sorted(replica_regions(copy) - regions)):
+
+    def check_regions_flag(self) -> None:
+        """A new version or a new restriction must reach every Region that has the key."""
+        for copy in self.copies:
+            if missing := ",".join(sorted(replica_regions(copy.key) - set(self.regions))):
                 raise NotMoved(f"earlier copies have replicas; add {missing} to --replica-regions")
-        self.checked_regions.add(target.region)
 
-    def unrevoked_primary(self, version: int) -> Json:
-        """Keeps a new replica from bringing back a key that has been revoked."""
-        primary = self.primary.find_copy(self.source(version))
-        if not primary or primary["KeyState"] != "Enabled":
-            raise NotMoved(f"it has no enabled copy in {self.primary.region}")
-        if not self.has_requested_policy(self.primary, primary):
-            raise NotMoved(f"its copy in {self.primary.region} has a different policy")
-        return primary
+    def carry_out(self, changes: Changes) -> None:
+        # The latest version gets the policy file as it is, so Meridian checks that first. Within a
+        # version, the primary stays first, because it needs its material before it can replicate.
+        for copy in sorted(self.copies, key=lambda it: -it.version):
+            if copy.step is Step.CREATE:
+                self.create(changes, copy)
+            if copy.key:
+                changes.record_copy(copy.target, self.transit.source(copy.version), copy.key_id, {})
+            if copy.step in (Step.CREATE, Step.FINISH_IMPORT):
+                self.import_material(changes, copy)
+                self.transit.check_same_key(copy.target.kms, copy.key_id, copy.version)
+        # The main alias leaves a version before that version stops signing.
+        for copy in self.moving():
+            self.add_aliases(changes, copy)
+        for copy in filter(self.lacks_restrictions, self.copies):
+            self.restrict(changes, copy)
 
-    def create(self, target: Meridian, version: int) -> Json:
-        self.check_flags(self.primary)
-        self.check_flags(target)
-        tags = {SOURCE_TAG: self.source(version), PENDING_TAG: "true"}
-        request: Json = {"Tags": [{"TagKey": name, "TagValue": tags[name]} for name in tags]}
-        if self.options.policy:
-            request["Policy"] = read_policy_file(self.options.policy)
-        if target.region == self.primary.region:
-            request |= {"KeySpec": self.spec, "KeyUsage": self.usage, "Origin": "EXTERNAL"}
-            request["MultiRegion"] = bool(self.options.replica_regions)
-            return target.describe(target.kms.create_key(**request)["KeyMetadata"]["KeyId"])
-        primary = self.unrevoked_primary(version)
-        self.primary.kms.replicate_key(KeyId=primary["Arn"], ReplicaRegion=target.region, **request)
-        return target.await_replica(primary["KeyId"])
+    def create(self, changes: Changes, copy: Copy) -> None:
+        tags = {SOURCE_TAG: self.transit.source(copy.version), PENDING_TAG: "true"}
+        request: Json = {"Tags": tag_list(tags)}
+        if self.transit.is_retired(copy.version):
+            # Only this script may use the copy until it has been verified.
+            exception = {"Condition": {"StringNotEquals": {"aws:userid": self.caller["UserId"]}}}
+            policy = self.policy or account_policy(self.caller["Account"], "kms:*")
+            request["Policy"] = with_restrictions(policy, [RETIRED | exception])
+        elif self.policy:
+            request["Policy"] = self.policy
+        if copy.target is self.home:
+            request |= {"KeySpec": self.transit.spec, "KeyUsage": self.transit.usage}
+            request |= {"Origin": "EXTERNAL", "MultiRegion": len(self.regions) > 1}
+            copy.key = changes.create_key(self.home, request)
+        else:
+            primary = self.primary_of(copy).key
+            copy.key = changes.replicate_key(self.home, primary, copy.target, request)
+        copy.policy = read_policy(copy.target.kms, copy.key)
 
-    def import_material(self, kms: Client, key_id: str, version: int, wrapper: str) -> None:
+    def import_material(self, changes: Changes, copy: Copy) -> None:
+        changes.stop_if_interrupted()
+        kms, arn = copy.target.kms, copy.target.await_replica(copy.key_id)["Arn"]
         parameters = kms.get_parameters_for_import(
-            KeyId=key_id, WrappingAlgorithm="RSA_AES_KEY_WRAP_SHA_256", WrappingKeySpec="RSA_3072"
+            KeyId=arn, WrappingAlgorithm="RSA_AES_KEY_WRAP_SHA_256", WrappingKeySpec="RSA_3072"
         )
-        lines = textwrap.fill(to_base64(parameters["PublicKey"]), 64)
-        pem = f"-----BEGIN PUBLIC KEY-----\n{lines}\n-----END PUBLIC KEY-----\n"
-        self.vault.call("POST", f"keys/{wrapper}/import", type="rsa-3072", public_key=pem)
-        try:
-            exported = self.vault.call("GET", f"byok-export/{wrapper}/{self.name}/{version}")
-        finally:
-            self.delete_wrapper(wrapper)
-        if not exported:
-            raise NotMoved("this version of Vault has no byok-export")
-        kms.untag_resource(KeyId=key_id, TagKeys=[PENDING_TAG])
+        wrapped = self.transit.export(copy.version, copy.key_id, parameters["PublicKey"])
+        kms.untag_resource(KeyId=arn, TagKeys=[PENDING_TAG])
+        # A copy that a failure doesn't discard goes back to waiting for its material.
+        if copy.key_id not in changes.new_keys:
+            pending = tag_list({PENDING_TAG: "true"})
+            changes.on_failure(f"tag {arn}", kms.tag_resource, KeyId=arn, Tags=pending)
+            changes.on_failure(
+                f"delete the material of {arn}", kms.delete_imported_key_material, KeyId=arn
+            )
         kms.import_key_material(
-            KeyId=key_id,
+            KeyId=arn,
             ImportToken=parameters["ImportToken"],
-            EncryptedKeyMaterial=base64.b64decode(exported["keys"][str(version)]),
+            EncryptedKeyMaterial=wrapped,
             ExpirationModel="KEY_MATERIAL_DOES_NOT_EXPIRE",
         )
 
-    def delete_wrapper(self, wrapper: str) -> None:
-        if self.vault.call("GET", f"keys/{wrapper}"):
-            self.vault.call("POST", f"keys/{wrapper}/config", deletion_allowed=True)
-            self.vault.call("DELETE", f"keys/{wrapper}")
+    def add_aliases(self, changes: Changes, copy: Copy) -> None:
+        if copy.step is Step.KEEP_RETIRED and not copy.key["Enabled"]:
+            return
+        names = [self.version_alias(copy)]
+        if copy.version == self.transit.latest:
+            names.append(self.alias)
+        for name in names:
+            changes.point_alias(copy.target, name, self.aliases[copy.target].get(name), copy.key_id)
 
-    def is_same_key(self, kms: Client, key_id: str, version: int) -> bool:
-        """Has Vault check Meridian's work, because Vault won't sign with a retired version."""
-        message, prefix = b"Meridian migration check " + os.urandom(16), f"vault:v{version}:"
-        if self.usage == "ENCRYPT_DECRYPT":
-            request = {"KeyId": key_id, "EncryptionAlgorithm": "RSAES_OAEP_SHA_256"}
-            blob = kms.encrypt(Plaintext=message, **request)["CiphertextBlob"]
-            path, ciphertext = f"decrypt/{self.name}", prefix + to_base64(blob)
-            there = self.vault.call("POST", path, ciphertext=ciphertext)["plaintext"]
-            here = kms.decrypt(CiphertextBlob=blob, **request)["Plaintext"]
-            return bool(base64.b64decode(there) == here == message)
-        proof: Json
-        if self.usage == "GENERATE_VERIFY_MAC":
-            bits = self.options.hmac_bits
-            mac = kms.generate_mac(KeyId=key_id, Message=message, MacAlgorithm=f"HMAC_SHA_{bits}")
-            proof = {"hmac": prefix + to_base64(mac["Mac"]), "algorithm": f"sha2-{bits}"}
-        else:
-            _, algorithm, digest = SIGNING_KEYS[self.key["type"]]
-            signed = kms.sign(KeyId=key_id, Message=message, SigningAlgorithm=algorithm)
-            proof = {"signature": prefix + to_base64(signed["Signature"])}
-            if digest:
-                proof |= {"hash_algorithm": digest, "signature_algorithm": "pkcs1v15"}
-        path = f"verify/{self.name}"
-        return self.vault.call("POST", path, input=to_base64(message), **proof)["valid"] is True
+    def restrict(self, changes: Changes, copy: Copy) -> None:
+        """Denies what Vault denies, even for a copy that stays disabled for now."""
+        kms, arn = copy.target.kms, copy.key["Arn"]
+        request = {"KeyId": arn, "PolicyName": "default"}
+        restrictions = self.restrictions_in_vault(copy.version)
+        kms.put_key_policy(Policy=with_restrictions(copy.policy, restrictions), **request)
+        changes.on_failure(
+            f"restore the policy of {arn}", kms.put_key_policy, Policy=copy.policy, **request
+        )
+
+    def print_results(self, report: Report) -> None:
+        name, first = self.transit.name, self.transit.first_untrimmed
+        if first > 1:
+            print(f"Vault has already trimmed the versions before v{first}.")
+        for copy in self.copies:
+            version = copy.version
+            if version < first:
+                continue
+            if copy.step is Step.LEAVE_BEHIND:
+                report.problem(f"{name} v{version} in {copy.target.region}", copy.reason_to_stay)
+                continue
+            if copy.step is Step.KEEP_RETIRED:
+                print(f"Already moved the retired {name} v{version}: {copy.key['Arn']}")
+            else:
+                print(self.transit.describe_success(version, copy.key["Arn"]))
+            if self.transit.is_revoked(version):
+                print(f"Vault has revoked v{version}, so its copy doesn't verify or decrypt.")
+            elif self.transit.is_retired(version):
+                print(f"Vault has retired v{version}, so its copy only verifies or decrypts.")
+            elif version == self.transit.latest:
+                print(f"{self.alias} points to v{version} in {copy.target.region}.")
 
 
 def main() -> int:
@@ -262,9 +370,10 @@ def main() -> int:
     report = Report()
     with report.attempt(options.key):
         move = Move(options)
-        for region in [options.region, *options.replica_regions]:
-            with report.attempt(f"{options.key} in {region}"):
-                move.move_all(Meridian(options, region), report)
+        move.check()
+        with all_or_nothing() as changes:
+            move.carry_out(changes)
+        move.print_results(report)
     return report.exit_code()
 
 

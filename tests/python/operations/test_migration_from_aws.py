@@ -5,13 +5,24 @@ import json
 import os
 import re
 
+import meridian_kms
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 import aws_clients
 from key_import import external, import_material, in_days, new_material, pkcs8
 from kms_checks import refused, wait_for_state
-from migration_scripts import EU, GUIDE, Migration, b64, block, new_aliased_key, small_cluster
+from migration_scripts import (
+    EU,
+    GUIDE,
+    Migration,
+    b64,
+    block,
+    delete_for_good,
+    deny,
+    new_aliased_key,
+    small_cluster,
+)
 from operated_regions import allow_account, policy
 
 TENANT = {"tenant": "acme"}
@@ -36,10 +47,6 @@ def migration(tmp_path, account, urls):
 @pytest.fixture
 def aws(migration):
     return migration.client(url=migration.aws_url)
-
-
-def deny(action="kms:Encrypt", **fields):
-    return {"Effect": "Deny", "Principal": "*", "Action": action, "Resource": "*"} | fields
 
 
 def settings(kms, name):
@@ -149,8 +156,33 @@ def test_everything_that_stays_behind_is_reported(migration, aws, account):
     assert problems.keys() == expected.keys()
     assert [problems[arn] for arn in expected if expected[arn] not in problems[arn]] == []
     assert migration.key("alias/taken") == taken
-    assert migration.key_count() == 3  # the owner of alias/taken, and two copies
+    assert migration.key_count() == 2  # the owner of alias/taken, and the key with a grant
     assert signing in migration.run(f"{COPY} {signing} --accept-new-material")
+
+
+def test_a_failed_copy_is_discarded(migration, aws, account):
+    key = new_aliased_key(aws, "alias/orders")
+    aws.put_key_policy(KeyId=key["Arn"], Policy=policy(allow_account(account), deny("kms:*Alias")))
+    output = migration.run(COPY, fails=True)
+    assert "CreateAlias" in output and "NOT UNDONE" not in output
+    assert (migration.key_states(), migration.records()) == (["PendingDeletion"], [])
+    aws.put_key_policy(KeyId=key["Arn"], Policy=policy(allow_account(account)))
+    migration.run(COPY)
+
+
+def test_a_rerun_does_not_bring_back_a_revoked_copy(tmp_path, account, urls):
+    with meridian_kms.Cluster() as cluster:
+        migration = Migration(tmp_path, account, cluster.endpoint_url, urls[1])
+        new_aliased_key(migration.client(url=urls[1]), "alias/orders")
+        migration.run(COPY)
+        key_id = migration.key("alias/orders")["KeyId"]
+        migration.kms.disable_key(KeyId=key_id)
+        migration.kms.delete_alias(AliasName="alias/orders")
+        assert "Disabled" in migration.run(COPY, fails=True)
+        assert migration.aliases() == {}
+        delete_for_good(cluster, migration, key_id)
+        assert "has been deleted" in migration.run(COPY, fails=True)
+        assert migration.key_count() == 0
 
 
 def test_a_reviewed_policy_counts_only_until_the_original_changes(migration, aws, account):
@@ -202,26 +234,35 @@ def test_imported_material_is_compared_with_the_original(migration, aws):
     for name, spec, expiry in [
         ("tokens", "HMAC_256", {}),
         ("wrong", "ECC_NIST_P256", {}),
+        ("signing", "ECC_NIST_P256", {}),
         ("orders", "SYMMETRIC_DEFAULT", {"ValidTo": in_days(30).replace(microsecond=0)}),
     ]:
         key_id, materials[name] = external(aws, spec)["KeyId"], new_material(spec)
         import_material(aws, key_id, materials[name], **expiry)
         aws.create_alias(AliasName=f"alias/{name}", TargetKeyId=key_id)
     use_read_only_profile(migration)
-    assert migration.run(COPY, fails=True).count("run import_key_material.py") == 3
+    assert migration.run(COPY, fails=True).count("run import_key_material.py") == 4
     file = migration.directory / "material.bin"
+    for name, wrong in [("tokens", os.urandom(32)), ("signing", other_private_key())]:
+        file.write_bytes(wrong)
+        output = migration.run(f"{IMPORT} alias/{name} < material.bin", fails=True)
+        assert "different key material" in output
     file.write_bytes(materials["tokens"])
     migration.follow_guide("import_key_material.py")
-    file.write_bytes(other_private_key())
-    migration.run(f"{IMPORT} alias/wrong < material.bin")
-    file.write_bytes(materials["orders"])
-    migration.run(f"{IMPORT} alias/orders < material.bin")
+    for name in ("signing", "orders"):
+        file.write_bytes(materials[name])
+        migration.run(f"{IMPORT} alias/{name} < material.bin")
+    assert migration.key("alias/orders")["ValidTo"] == expiry["ValidTo"]
+
+    # Other tools don't compare anything.
+    import_material(migration.kms, migration.key("alias/wrong")["KeyId"], other_private_key())
+    import_material(migration.kms, migration.key("alias/orders")["KeyId"], materials["orders"])
     output = migration.run(COPY, fails=True)
     assert output.count("NOT MOVED") == 2
     assert "different key material" in output and "the expiry" in output
     valid_to = expiry["ValidTo"].isoformat()
     migration.run(f"{IMPORT} alias/orders --valid-to {valid_to} < material.bin")
-    migration.run(f"{COPY} alias/tokens alias/orders")
+    migration.run(f"{COPY} alias/tokens alias/signing alias/orders")
 
     request = {"KeyId": "alias/tokens", "Message": b"old", "MacAlgorithm": "HMAC_SHA_256"}
     assert migration.kms.verify_mac(Mac=aws.generate_mac(**request)["Mac"], **request)["MacValid"]

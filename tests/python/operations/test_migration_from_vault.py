@@ -1,17 +1,34 @@
 """The Vault half of docs/guides/migration.md, with a real Vault server."""
 
 import base64
+import contextlib
 import json
 import os
 import re
 import shutil
+import signal
+import threading
 import urllib.request
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
+import meridian_kms
 import pytest
 
 from gateway_process import http
+from kms_checks import refused
 from local_cluster import free_ports
-from migration_scripts import EU, GUIDE, Migration, b64, block, new_aliased_key, small_cluster
+from migration_scripts import (
+    EU,
+    GUIDE,
+    US,
+    Migration,
+    b64,
+    block,
+    delete_for_good,
+    deny,
+    new_aliased_key,
+    small_cluster,
+)
 from operated_regions import allow_account, policy
 from processes import running
 
@@ -145,10 +162,14 @@ def test_a_copy_of_another_key_fails_the_check(migration, vault):
     vault.create("app", "ecdsa-p256")
     output = migration.run(f"{MOVE} app", fails=True)
     assert "different key material" in output and "Moved" not in output
+    vault.call("transit/keys/app/rotate")
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    assert "different key material" in migration.run(f"{MOVE} app", fails=True)
+    assert migration.key_count() == 1 and sign(migration.kms, "alias/app")
 
 
 def write_strict_policy(migration):
-    no_grants = {"Effect": "Deny", "Principal": "*", "Action": "kms:CreateGrant", "Resource": "*"}
+    no_grants = deny("kms:CreateGrant")
     strict = policy(allow_account(migration.account), no_grants)
     (migration.directory / "policy.json").write_text(strict, encoding="utf-8-sig")
     return no_grants
@@ -206,8 +227,7 @@ def test_an_unfinished_replica_does_not_bring_back_a_revoked_key(migration, vaul
 
 
 def deny_signing(migration, alias):
-    no_signing = {"Effect": "Deny", "Principal": "*", "Action": "kms:Sign", "Resource": "*"}
-    strict = policy(allow_account(migration.account), no_signing)
+    strict = policy(allow_account(migration.account), deny("kms:Sign"))
     migration.kms.put_key_policy(KeyId=migration.key(alias)["KeyId"], Policy=strict)
 
 
@@ -221,11 +241,20 @@ def test_a_retired_version_may_deny_signing(migration, vault):
     assert verifies(migration.kms, "alias/app", vault.sign("app"))
 
 
+def create_unfinished_primary(migration, version, **request):
+    """This is what a run with --replica-regions leaves behind if it's killed early."""
+    source = f"vault:transit/app:v{version}:ECC_NIST_P256:SIGN_VERIFY"
+    request |= {"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY", "Origin": "EXTERNAL"}
+    tags = [{"TagKey": "migrated-from", "TagValue": source}, *PENDING]
+    return migration.kms.create_key(MultiRegion=True, Tags=tags, **request)["KeyMetadata"]["KeyId"]
+
+
 def test_a_blocked_version_gets_no_new_replica(migration, vault):
     vault.create("app", "ecdsa-p256", versions=2)
     vault.call("transit/keys/app/config", min_encryption_version=2)
-    # The Region doesn't exist, which leaves multi-Region keys without replicas.
-    migration.run(f"{MOVE} app --replica-regions ca-west-1", fails=True)
+    for version in (1, 2):
+        create_unfinished_primary(migration, version)
+    migration.run(f"{MOVE} app")
     deny_signing(migration, "alias/app/v1")
     output = migration.run(f"{MOVE} app --replica-regions {EU}", fails=True)
     assert re.findall(r"NOT MOVED app (v\d)", output) == ["v1"]
@@ -233,14 +262,174 @@ def test_a_blocked_version_gets_no_new_replica(migration, vault):
     assert [key["KeyId"] for key in replicas] == [migration.key("alias/app")["KeyId"]]
 
 
-def test_a_copy_that_stays_pending_gets_no_material(migration, vault):
+def write_policy_that_denies_in_eu(migration, action):
+    in_eu = deny(f"kms:{action}", Condition={"StringEquals": {"aws:RequestedRegion": EU}})
+    (migration.directory / "policy.json").write_text(
+        policy(allow_account(migration.account), in_eu)
+    )
+
+
+@pytest.mark.parametrize(
+    "action", ["UntagResource", pytest.param("Sign", marks=pytest.mark.long), "CreateAlias"]
+)
+def test_a_failed_move_leaves_no_usable_key(migration, vault, action):
     vault.create("app", "ecdsa-p256")
-    no_tags = {"Effect": "Deny", "Principal": "*", "Action": "kms:UntagResource", "Resource": "*"}
-    strict = policy(allow_account(migration.account), no_tags)
-    (migration.directory / "policy.json").write_text(strict)
-    assert "UntagResource" in migration.run(f"{MOVE} app --policy policy.json", fails=True)
-    [key] = migration.kms.list_keys()["Keys"]
-    assert migration.key(key["KeyId"])["KeyState"] == "PendingImport"
+    write_policy_that_denies_in_eu(migration, action)
+    command = f"{MOVE} app --replica-regions {EU}"
+    output = migration.run(f"{command} --policy policy.json", fails=True)
+    assert action in output and "Moved" not in output and "NOT UNDONE" not in output
+    assert migration.key_states() == ["PendingReplicaDeletion"]
+    assert migration.key_states(EU) == ["PendingDeletion"]
+    assert (migration.aliases(), migration.records(), list(vault.keys())) == ({}, [], ["app"])
+    key_id = migration.kms.list_keys()["Keys"][0]["KeyId"]
+    migration.kms.cancel_key_deletion(KeyId=key_id)
+    assert migration.key(key_id)["KeyState"] == "PendingImport"
+    migration.run(command)
+
+
+def test_an_older_copy_and_its_replica_wait_for_the_next_run(migration, vault):
+    vault.create("app", "ecdsa-p256")
+    write_policy_that_denies_in_eu(migration, "Sign")
+    strict = (migration.directory / "policy.json").read_text()
+    key_id = create_unfinished_primary(migration, 1, Policy=strict)
+    command = f"{MOVE} app --replica-regions {EU}"
+    assert "Sign" in migration.run(f"{command} --policy policy.json", fails=True)
+    for region in (US, EU):
+        assert migration.key_states(region) == ["PendingImport"]
+        kms = migration.client(region=region)
+        kms.put_key_policy(KeyId=key_id, Policy=policy(allow_account(migration.account)))
+    migration.run(command)
+    assert migration.key("alias/app", EU)["KeyId"] == key_id
+
+
+@contextlib.contextmanager
+def signalling_proxy(vault, pid_file, number):
+    """Yields an address for Vault, and signals the script while Vault is exporting v2."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def forward(self):
+            if self.path.endswith("/app/2") and "check" not in self.path:
+                os.kill(int(pid_file.read_text()), number)
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
+            url, headers = vault.url + self.path, dict(self.headers)
+            try:
+                answer = urllib.request.urlopen(
+                    urllib.request.Request(url, body, headers, method=self.command), timeout=60
+                )
+            except urllib.error.HTTPError as error:
+                answer = error
+            with answer:
+                self.send_response(answer.status)
+                self.end_headers()
+                self.wfile.write(answer.read())
+
+        do_GET = do_POST = do_DELETE = forward
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_an_interrupted_move_is_undone(migration, vault, number):
+    vault.create("app", "ecdsa-p256")
+    migration.run(f"{MOVE} app")
+    before = migration.aliases(), migration.records()
+    for _ in range(2):
+        vault.call("transit/keys/app/rotate")
+    # Background jobs, which may include this test, inherit an ignored SIGINT.
+    command = f"echo $$ > pid; exec env --default-signal {MOVE} app"
+    with signalling_proxy(vault, migration.directory / "pid", number) as address:
+        output = migration.run(command, fails=True, VAULT_ADDR=address)
+    assert output == "NOT MOVED: the script was interrupted\n"
+    assert migration.key_states() == ["Enabled", "PendingDeletion", "PendingDeletion"]
+    assert (migration.aliases(), migration.records()) == before and list(vault.keys()) == ["app"]
+
+
+def test_names_that_are_not_valid_aliases_move_side_by_side(migration, vault):
+    for name, alias in [
+        ("api.example.com", re.search(r"`(alias/api-example-com-\w+)`", GUIDE.read_text())[1]),
+        ("api-example-com", "alias/api-example-com"),
+        ("aws", "alias/aws-7d150728"),
+    ]:
+        vault.create(name, "ecdsa-p256")
+        assert f"{alias} points to v1" in migration.run(f"{MOVE} {name}")
+        assert verifies(migration.kms, alias, vault.sign(name))
+        assert verifies(migration.kms, f"{alias}/v1", vault.sign(name))
+
+
+def test_everything_is_checked_before_the_key_has_to_be_exportable(migration, vault):
+    vault.create("releases", "ecdsa-p256", versions=2, exportable=False)
+    for alias in ("alias/taken", "alias/partly/v2"):
+        new_aliased_key(migration.kms, alias)
+    (migration.directory / "policy.json").write_text("[]")
+    without_verify = block(GUIDE, "hcl").replace("transit/verify", "transit/other")
+    vault.call("sys/policies/acl/weak", policy=without_verify)
+    weak_token = vault.call("auth/token/create", policies=["weak"])["client_token"]
+    for flags, token, reason in [
+        ("--alias alias/a.b", TOKEN, "isn't a valid alias"),
+        ("--alias alias/aws", TOKEN, "isn't a valid alias"),
+        ("--alias alias/taken", TOKEN, "already points to another key"),
+        ("--alias alias/partly", TOKEN, "already points to another key"),
+        ("--policy policy.json", TOKEN, "isn't a key policy"),
+        ("--replica-regions ca-west-1", TOKEN, "ca-west-1"),
+        ("", weak_token, "verify/releases with status 403"),
+    ]:
+        assert reason in migration.run(f"{MOVE} releases {flags}", fails=True, VAULT_TOKEN=token)
+    assert migration.key_count() == 2
+
+
+def test_a_rerun_does_not_bring_back_a_deleted_key(tmp_path, account, vault):
+    vault.create("app", "ecdsa-p256")
+    with meridian_kms.Cluster() as cluster:
+        url = cluster.endpoint_url
+        migration = Migration(tmp_path, account, url, VAULT_ADDR=vault.url, VAULT_TOKEN=TOKEN)
+        migration.run(f"{MOVE} app")
+        delete_for_good(cluster, migration, "alias/app")
+        vault.call("transit/keys/app/rotate")
+        output = migration.run(f"{MOVE} app", fails=True)
+        assert re.findall(r"NOT MOVED app (v\d).*has been deleted", output) == ["v1"]
+        assert migration.key_count() == 1 and "alias/app/v1" not in migration.aliases()
+        record = re.search(r"delete the log group (\S+)", output)[1]
+        migration.client("logs").delete_log_group(logGroupName=record)
+        migration.run(f"{MOVE} app")
+
+
+def sign(kms, alias):
+    return kms.sign(KeyId=alias, Message=MESSAGE, SigningAlgorithm="ECDSA_SHA_256")
+
+
+def test_copies_get_the_restrictions_of_their_versions(migration, vault):
+    vault.create("app", "ecdsa-p256", versions=2)
+    first, second = vault.sign("app", key_version=1), vault.sign("app")
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    command, clients = (
+        f"{MOVE} app --replica-regions {EU}",
+        [migration.kms, migration.client(region=EU)],
+    )
+    migration.run(command)
+    for kms in clients:
+        assert verifies(kms, "alias/app/v1", first) and sign(kms, "alias/app/v2")
+        with refused("AccessDeniedException"):
+            sign(kms, "alias/app/v1")
+
+    vault.call("transit/keys/app/config", min_decryption_version=2)
+    assert f"add {EU} to --replica-regions" in migration.run(f"{MOVE} app", fails=True)
+    vault.call("transit/keys/app/rotate")
+    vault.call("transit/keys/app/config", min_encryption_version=3)
+    migration.run(command)
+    for kms in clients:
+        assert verifies(kms, "alias/app/v2", second) and sign(kms, "alias/app")
+        with refused("AccessDeniedException"):
+            sign(kms, "alias/app/v2")
+        with refused("AccessDeniedException"):
+            verifies(kms, "alias/app/v1", first)
+
+    vault.call("transit/keys/app/config", min_decryption_version=1)
+    assert "remove the statement RevokedInVault" in migration.run(command, fails=True)
 
 
 def test_starting_over_takes_every_region(migration, vault):
@@ -280,7 +469,7 @@ def test_a_new_version_gets_no_weaker_policy_than_the_earlier_one(migration, vau
 )
 def test_larger_curves_need_their_own_hash(migration, vault, curve, bits):
     vault.create("app", f"ecdsa-{curve}")
-    migration.run(f"{MOVE} app")
+    assert f"only for sha2-{bits} signatures" in migration.run(f"{MOVE} app")
     matching = vault.sign("app", hash_algorithm=f"sha2-{bits}")
     assert verifies(migration.kms, "alias/app", matching, f"ECDSA_SHA_{bits}")
     assert not verifies(migration.kms, "alias/app", vault.sign("app"), f"ECDSA_SHA_{bits}")
@@ -291,7 +480,7 @@ def test_larger_curves_need_their_own_hash(migration, vault, curve, bits):
 )
 def test_an_rsa_key_signs_or_decrypts(migration, vault, bits):
     vault.create("app", f"rsa-{bits}")
-    migration.run(f"{MOVE} app --rsa-usage SIGN_VERIFY")
+    assert "salt_length=hash" in migration.run(f"{MOVE} app --rsa-usage SIGN_VERIFY")
     for request, algorithm, is_valid in [
         ({"signature_algorithm": "pkcs1v15"}, "RSASSA_PKCS1_V1_5_SHA_256", True),
         ({"salt_length": "hash"}, "RSASSA_PSS_SHA_256", True),
@@ -299,10 +488,18 @@ def test_an_rsa_key_signs_or_decrypts(migration, vault, bits):
     ]:
         signature = vault.sign("app", **request)
         assert verifies(migration.kms, "alias/app", signature, algorithm) == is_valid
-    migration.run(f"{MOVE} app --rsa-usage ENCRYPT_DECRYPT --alias alias/inbox")
+    ciphertext = vault.encrypt("app")
+    vault.call("transit/keys/app/rotate")
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    output = migration.run(f"{MOVE} app --rsa-usage ENCRYPT_DECRYPT --alias alias/inbox")
+    assert "v1 for OAEP ciphertexts only" in output and "Moved and verified" not in output
+    with refused("AccessDeniedException"):
+        migration.kms.encrypt(
+            KeyId="alias/inbox/v1", Plaintext=MESSAGE, EncryptionAlgorithm="RSAES_OAEP_SHA_256"
+        )
     answer = migration.kms.decrypt(
         KeyId="alias/inbox/v1",
-        CiphertextBlob=without_prefix(vault.encrypt("app")),
+        CiphertextBlob=without_prefix(ciphertext),
         EncryptionAlgorithm="RSAES_OAEP_SHA_256",
     )
     assert answer["Plaintext"] == MESSAGE
@@ -311,10 +508,13 @@ def test_an_rsa_key_signs_or_decrypts(migration, vault, bits):
 @pytest.mark.parametrize(("bits", "flag"), [(256, ""), (512, "--hmac-bits 512")])
 def test_hmacs_stay_valid(migration, vault, bits, flag):
     vault.create("app", "hmac", versions=2, key_size=bits // 8)
-    migration.run(f"{MOVE} app {flag}")
     old = vault.call(f"transit/hmac/app/sha2-{bits}", input=b64(MESSAGE), key_version=1)["hmac"]
-    request = {"Message": MESSAGE, "MacAlgorithm": f"HMAC_SHA_{bits}", "Mac": without_prefix(old)}
-    assert migration.kms.verify_mac(KeyId="alias/app/v1", **request)["MacValid"]
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    migration.run(f"{MOVE} app {flag}")
+    request = {"KeyId": "alias/app/v1", "Message": MESSAGE, "MacAlgorithm": f"HMAC_SHA_{bits}"}
+    assert migration.kms.verify_mac(Mac=without_prefix(old), **request)["MacValid"]
+    with refused("AccessDeniedException"):
+        migration.kms.generate_mac(**request)
 
 
 @pytest.mark.parametrize(

@@ -97,6 +97,18 @@ class Migration:
     def key_count(self):
         return len(self.kms.list_keys()["Keys"])
 
+    def key_states(self, region=US):
+        keys = self.client(region=region).list_keys()["Keys"]
+        return sorted(self.key(key["KeyId"], region)["KeyState"] for key in keys)
+
+    def aliases(self, region=US):
+        aliases = self.client(region=region).list_aliases()["Aliases"]
+        return {it["AliasName"]: it["TargetKeyId"] for it in aliases if "TargetKeyId" in it}
+
+    def records(self):
+        groups = self.client("logs").describe_log_groups()["logGroups"]
+        return [group["logGroupName"] for group in groups]
+
     def write_rows(self, rows):
         (self.directory / "old.jsonl").write_text("".join(json.dumps(it) + "\n" for it in rows))
 
@@ -111,6 +123,15 @@ class Migration:
             )
             results.append((row["id"], answer["Plaintext"]))
         return results
+
+
+def delete_for_good(cluster, migration, alias):
+    migration.kms.schedule_key_deletion(KeyId=migration.key(alias)["KeyId"], PendingWindowInDays=7)
+    cluster.advance_clock(days=8)
+
+
+def deny(action="kms:Encrypt", **fields):
+    return {"Effect": "Deny", "Principal": "*", "Action": action, "Resource": "*"} | fields
 
 
 def b64(data):
