@@ -36,7 +36,7 @@ def user(aws, cluster):
     return make
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def lenient():
     with Cluster(options=["--skip-unsupported-resources", "--any-credentials"]) as local:
         yield local

@@ -116,8 +116,11 @@ def assert_changes_only_through_stacks(stack, kms, account):
     assert stack.delete() == "DELETE_COMPLETE"
 
 
-def test_a_key_policy_can_allow_changes_only_through_stacks(stack, kms, account, lenient):
+def test_a_key_policy_can_allow_changes_only_through_stacks(stack, kms, account):
     assert_changes_only_through_stacks(stack, kms, account)
+
+
+def test_a_stack_is_recognized_with_made_up_credentials(lenient):
     made_up = {"aws_access_key_id": "anyone"}
     stack = Stack(lenient.client("cloudformation", **made_up), "via")
     assert_changes_only_through_stacks(stack, lenient.kms(**made_up), "000000000000")

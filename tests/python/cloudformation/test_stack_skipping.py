@@ -94,13 +94,15 @@ def test_a_key_deploys_beside_settings_that_meridian_lacks(lenient):
     assert stack.delete() == "DELETE_COMPLETE"
 
 
-def test_a_refusal_names_the_flag_only_if_skipping_helps(stack):
+def test_a_refusal_names_the_flag_that_helps(stack, aws, account):
     resources = {"Group": resource("Logs::LogGroup"), "Errors": metric_filter("ERROR")}
     assert stack.create(resources) == "ROLLBACK_COMPLETE"
     assert stack.failure().endswith("--skip-unsupported-resources.")
+    aws("iam").create_user(UserName="present")
     stack = Stack(stack.client, "unknown-role")
     absent = {"AWS": {"Fn::Sub": "arn:aws:iam::${AWS::AccountId}:role/absent"}}
-    assert stack.create({"K": key(KeyPolicy=policy(allow("kms:*", Principal=absent)))}) == "ROLLBACK_COMPLETE"
+    statements = [allow("kms:*", Principal={"AWS": account}), allow("kms:*", Principal=absent)]
+    assert stack.create({"K": key(KeyPolicy=policy(*statements))}) == "ROLLBACK_COMPLETE"
     assert stack.failure().endswith("--any-credentials.")
 
 

@@ -273,7 +273,7 @@ def test_a_policy_saved_on_windows_works(operator, kms, account, tmp_path, encod
 def test_a_condition_that_needs_a_provider_is_pointed_out(operator, account):
     subject = {"StringEquals": {"absent.example:sub": "ci"}}
     output = operator.attach(account, "later", deny("*", Condition=subject))
-    assert "In the policy later, absent.example:sub has no value" in output
+    assert "later, statement 1, field Condition: absent.example:sub has no value" in output
 
 
 def test_mistakes_change_nothing(operator, account, tmp_path):

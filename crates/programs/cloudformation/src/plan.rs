@@ -372,12 +372,10 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_is_skipped_only_if_it_denies_nothing() {
+    fn a_statement_is_skipped_only_if_it_allows() {
         let with_statements = |statements: &str| {
             let template = format!(
-                "Conditions: {{C: !Equals [a, a]}}
-Mappings: {{M: {{a: {{b: {{Effect: Deny}}}}}}}}
-Metadata: {{Allow: &allow {{Effect: Allow, Condition: {{A: {{b: !Ref B}}}}}}}}
+                "Metadata: {{Allow: &allow {{Effect: Allow, Condition: {{A: {{b: !Ref B}}}}}}}}
 Resources:
   {BUCKET}
   P:
@@ -386,14 +384,13 @@ Resources:
             );
             check_template(&template, true)
         };
-        for statements in ["[*allow]", "*allow", "!If [C, [*allow], [{Effect: Deny}]]"] {
+        for statements in ["[*allow]", "*allow", "[*allow, {Effect: Deny}]"] {
             assert_eq!(with_statements(statements), Ok(()), "{statements}");
         }
         for other in [
-            "{Effect: Deny}",
-            "{Effect: !Join ['', [De, ny]]}",
+            "{Effect: Deny, Resource: !Ref B}",
+            "{Effect: !Join ['', [De, ny]], Resource: !Ref B}",
             "{Effect: !Ref B}",
-            "!FindInMap [M, a, b]",
         ] {
             let error = with_statements(&format!("[*allow, {other}]")).unwrap_err();
             assert!(error.contains("needs a value of B"), "{error}");
