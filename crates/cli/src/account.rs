@@ -156,6 +156,8 @@ async fn change_account(place: &RegionConnection, request: ManageAccounts) -> Re
     for account in &accounts {
         if account.other_members == Some(0) {
             text += "\nNo other account is in this organization yet.\n";
+        } else if let Some(unit) = &account.own_unit {
+            let _ = writeln!(text, "\nNo other account is in the unit {unit} yet.");
         }
         text += &notes(&account.policies, "this account");
     }

@@ -176,6 +176,10 @@ def test_every_level_of_an_organization_must_allow_an_action(operator, client_fo
     kms = user.client("kms")
     key = new_key(kms)
     operator.run("join-organization", account, f"{parent}/ou-ab12-22222222")
+    without_parent = f"{organization}/r-ab12/ou-ab12-22222222"
+    operator.run("join-organization", partner, without_parent, fails="has a different parent")
+    mistyped = operator.run("join-organization", partner, f"{organization}/r-ab12/ou-ab12-11111112")
+    assert "No other account is in the unit" in mistyped
     operator.run("join-organization", partner, f"{organization}/r-ab12")
 
     for target, actions in [(organization, "kms:*"), (parent, ["kms:List*", "kms:Decrypt"])]:

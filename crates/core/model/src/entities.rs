@@ -102,6 +102,14 @@ impl OrganizationPath {
         let nested = ids.map(move |id| Unit(format!("{organization}/{id}").into()));
         std::iter::once(Unit(organization.into())).chain(nested)
     }
+
+    /// Returns a unit that is in both paths, but has different parents in them.
+    #[must_use]
+    pub fn misplaced_unit(&self, other: &Self) -> Option<Unit> {
+        let shared = self.units().zip(other.units()).take_while(|(own, its)| own == its).count();
+        let mut below_shared = self.units().skip(shared);
+        below_shared.find(|unit| other.units().any(|its| its == *unit))
+    }
 }
 
 fn is_organization_path(text: &str) -> bool {

@@ -162,6 +162,9 @@ pub struct AccountStatus {
     /// The number of other accounts in that organization. A list of all accounts leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_members: Option<usize>,
+    /// Its unit, if no other account is in or below that unit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_unit: Option<Unit>,
     /// The service control policies that are attached to it.
     pub policies: Vec<ControlPolicy>,
     /// The levels above it that have policies of their own, beginning with its organization.

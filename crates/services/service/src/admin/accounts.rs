@@ -9,7 +9,8 @@ use meridian_api_types::admin::{
 use meridian_crypto::identity_secret::{generate_id, generate_secret_access_key};
 use meridian_model::entities::id_prefix;
 use meridian_model::{
-    AccessKeyId, AccountId, EntityKind, ErrorCode, PolicyTarget, ServiceError, Unit,
+    AccessKeyId, AccountId, EntityKind, ErrorCode, OrganizationPath, PolicyTarget, ServiceError,
+    Unit,
 };
 use meridian_replication::Replicator;
 use meridian_state::records::accounts::{
@@ -70,6 +71,7 @@ impl Admin {
             ManageAccounts::JoinOrganization { account_id: account, organization_path: path } => {
                 self.require_identity_home()?;
                 self.require_account(account)?;
+                self.require_one_parent(account, &path)?;
                 (account, AccountChange::Join(MembershipRecord { account, path }))
             }
             ManageAccounts::LeaveOrganization { account_id } => {
@@ -112,6 +114,23 @@ impl Admin {
         };
         self.change_account(change).await?;
         Ok(self.list_units(|other| *other == unit))
+    }
+
+    /// A path that leaves out a parent would escape the policies of that parent.
+    fn require_one_parent(
+        &self,
+        account: AccountId,
+        path: &OrganizationPath,
+    ) -> Result<(), ServiceError> {
+        let state = self.node.state();
+        for other in state.identities().fellow_members(account, path) {
+            if let Some(unit) = path.misplaced_unit(other) {
+                return Err(invalid(format!(
+                    "The unit {unit} already has a different parent: another account is in {other}."
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// A policy for a mistyped ID would leave the accounts that were meant without that limit.
@@ -236,6 +255,9 @@ impl<'a> Listing<'a> {
             other_members: path
                 .filter(|_| self.is_detailed)
                 .map(|path| identities.fellow_members(account, path).count()),
+            own_unit: path
+                .and_then(|path| path.units().skip(1).last())
+                .filter(|unit| self.units.get(unit) == Some(&1)),
             policies: self.policies(&PolicyTarget::Account(account)),
             inherited: inherited.collect(),
         }
