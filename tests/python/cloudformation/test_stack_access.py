@@ -120,6 +120,18 @@ def test_a_key_policy_can_allow_changes_only_through_stacks(stack, kms, account)
     assert_changes_only_through_stacks(stack, kms, account)
 
 
+def test_a_service_role_makes_requests_of_its_own(stack, aws, account):
+    direct = {
+        "Null": {"aws:CalledVia": "true", "aws:CalledViaFirst": "true", "aws:CalledViaLast": "true"},
+        "Bool": {"aws:ViaAWSService": "false"},
+    }
+    document = policy(allow("kms:*", Principal={"AWS": account}, Condition=direct))
+    role = service_role(aws("iam"), "deploying")
+    assert stack.create({"K": key(KeyPolicy=document)}, RoleARN=role) == "CREATE_COMPLETE"
+    without_role = Stack(stack.client, "without-role")
+    assert without_role.create({"K": key(KeyPolicy=document)}) == "ROLLBACK_COMPLETE"
+
+
 def test_a_stack_is_recognized_with_made_up_credentials(lenient):
     made_up = {"aws_access_key_id": "anyone"}
     stack = Stack(lenient.client("cloudformation", **made_up), "via")
@@ -220,7 +232,10 @@ def test_hidden_parameters_stay_hidden(lenient):
     assert "****" in stack.failure()
     assert "c3dvcmRmaXNo" not in str([stack.describe(), stack.events()])
     stack = Stack(stack.client, "reused")
-    assert stack.create({"K": key()}, sections=sections, **secret) == "CREATE_COMPLETE"
+    export = {"Outputs": {"O": {"Value": "v", "Export": {"Name": {"Ref": "P"}}}}}
+    assert stack.create({"K": key()}, sections=sections | export, **secret) == "CREATE_COMPLETE"
+    Stack(stack.client, "importing").create({"K": key(Description={"Fn::ImportValue": "swordfish"})})
+    assert refusal("ValidationError", stack.delete).startswith("Export **** cannot be deleted")
     revealing = {"Parameters": {"P": {"Type": "String"}}, "Resources": {"Other": key()}}
     change_set = stack.client.create_change_set(
         StackName="reused",

@@ -60,7 +60,7 @@ impl<H: Handler> Api for H {
 
 /// A request that has failed.
 #[derive(Debug, thiserror::Error)]
-#[error("{operation} failed with {code}: {message}{}", advice(code, message))]
+#[error("{operation} failed with {code}: {message}{}", advice(operation, code, message))]
 pub(crate) struct CallError {
     operation: String,
     pub(crate) code: String,
@@ -199,6 +199,7 @@ impl CallError {
             && !self.may_have_happened
             && CODES.iter().any(|code| self.code.contains(code))
     }
+
     /// Returns whether the code, or the end of the message, is in the list.
     fn is_any_of(&self, list: &[&str]) -> bool {
         list.iter().any(|it| self.code == *it || it.contains(' ') && self.message.ends_with(it))
@@ -206,8 +207,12 @@ impl CallError {
 }
 
 /// Returns the setting that gets past a refusal, if there is one.
-fn advice(code: &str, message: &str) -> &'static str {
-    if code == "NoSuchEntity" && message.contains(":iam::aws:policy/") {
+fn advice(operation: &str, code: &str, message: &str) -> &'static str {
+    // No setting accepts an unknown policy as a permissions boundary.
+    if operation.starts_with("Attach")
+        && code == "NoSuchEntity"
+        && message.contains(":iam::aws:policy/")
+    {
         " To accept AWS managed policies that Meridian doesn't have, start `meridian dev` with \
          --any-credentials."
     } else if message.to_ascii_lowercase().contains("invalid principal") {

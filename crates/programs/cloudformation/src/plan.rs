@@ -75,7 +75,7 @@ fn plan_template(
     let mut planner = Planner {
         template,
         stack,
-        reading: Reading { stack_tags: &proposal.tags, skips_unsupported },
+        reading: Reading::new(proposal, skips_unsupported),
         evaluator,
         resources: BTreeMap::new(),
         changes: Vec::new(),
@@ -388,13 +388,64 @@ Resources:
             assert_eq!(with_statements(statements), Ok(()), "{statements}");
         }
         for other in [
-            "{Effect: Deny, Resource: !Ref B}",
-            "{Effect: !Join ['', [De, ny]], Resource: !Ref B}",
+            "{Effect: Deny, Action: !Ref B}",
+            "{Effect: !Join ['', [De, ny]], Action: !Ref B}",
             "{Effect: !Ref B}",
         ] {
             let error = with_statements(&format!("[*allow, {other}]")).unwrap_err();
             assert!(error.contains("needs a value of B"), "{error}");
         }
+    }
+
+    #[test]
+    fn what_a_condition_tests_is_not_skipped() {
+        let tagged = "{Type: AWS::KMS::Key, Properties: {Tags: [{Key: a, Value: !Ref B}]}}";
+        let alias = "{Type: AWS::KMS::Alias, Properties: {AliasName: !Ref B, TargetKeyId: a}}";
+        for (resource, condition_key, is_skipped) in [
+            (tagged, "aws:ResourceTag/a", false),
+            (tagged, "aws:principaltag/a", false),
+            (tagged, "kms:ResourceAliases", true),
+            (alias, "kms:ResourceAliases", false),
+            (alias, "aws:ResourceTag/a", true),
+        ] {
+            let deny =
+                format!("{{Effect: Deny, Condition: {{StringLike: {{'{condition_key}': a}}}}}}");
+            let properties = format!("{{PolicyDocument: {{Statement: {deny}}}}}");
+            let policy = format!("{{Type: AWS::IAM::ManagedPolicy, Properties: {properties}}}");
+            let checked = check(&format!("{BUCKET}, R: {resource}, P: {policy}"), true);
+            let refusal = checked.map_err(|error| error.contains("could turn off a Deny"));
+            assert_eq!(refusal, if is_skipped { Ok(()) } else { Err(true) }, "{condition_key}");
+        }
+    }
+
+    #[test]
+    fn a_control_policy_is_skipped_only_if_it_denies_nothing_here() {
+        for (content, is_skipped) in [
+            ("{Statement: [{Effect: Deny, Action: 'kms:Encrypt'}]}", false),
+            (r#"'{"Statement": {"Effect": "Deny", "NotAction": "s3:*"}}'"#, false),
+            ("!Ref B", false),
+            ("{Statement: [{Effect: Deny, Action: 's3:*'}]}", true),
+            ("{tags: {}}", true),
+        ] {
+            let properties = format!("{{Content: {content}}}");
+            let policy = format!("{{Type: AWS::Organizations::Policy, Properties: {properties}}}");
+            let checked = check(&format!("{BUCKET}, P: {policy}"), true);
+            let refusal = checked.map_err(|error| error.contains("could drop a Deny"));
+            assert_eq!(refusal, if is_skipped { Ok(()) } else { Err(true) }, "{content}");
+        }
+    }
+
+    #[test]
+    fn a_deny_on_the_default_event_bus_is_not_skipped() {
+        let on_bus = |name: &str| {
+            let properties = format!("{{EventBusName: {name}, Statement: {{Effect: Deny}}}}");
+            check(
+                &format!("P: {{Type: AWS::Events::EventBusPolicy, Properties: {properties}}}"),
+                true,
+            )
+        };
+        assert!(on_bus("default").unwrap_err().contains("could drop a Deny"));
+        assert_eq!(on_bus("other"), Ok(()));
     }
 
     #[test]

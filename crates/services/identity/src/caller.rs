@@ -52,8 +52,19 @@ pub struct ConsoleSession {
     pub issued_at: Timestamp,
     /// The time at which the session ends at the latest.
     pub expires_at: Timestamp,
-    /// True if CloudFormation uses the session for a stack.
-    pub is_for_stack: bool,
+    /// Who makes requests with it.
+    pub used_by: SessionUser,
+}
+
+/// The sender of a session's requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SessionUser {
+    /// A person in the console.
+    Console,
+    /// CloudFormation, with the permissions of a stack's caller.
+    Stack,
+    /// CloudFormation, with the permissions of a stack's service role.
+    StackWithRole,
 }
 
 /// The kind of a principal, with the data that only this kind has.
@@ -180,9 +191,17 @@ impl Caller {
     pub fn invoked_by(&self) -> Option<&str> {
         match (&self.service_call, &self.console) {
             (Some(call), _) => Some(&call.service),
-            (None, Some(session)) if session.is_for_stack => Some(delegation::PRINCIPAL),
+            (None, Some(session)) if session.used_by != SessionUser::Console => {
+                Some(delegation::PRINCIPAL)
+            }
             (None, Some(_) | None) => None,
         }
+    }
+
+    /// Returns whether CloudFormation has sent the request as a stack's service role.
+    #[must_use]
+    pub fn is_service_role_of_stack(&self) -> bool {
+        self.console.as_ref().is_some_and(|session| session.used_by == SessionUser::StackWithRole)
     }
 
     /// The root user of `account`.

@@ -19,7 +19,9 @@ pub mod vpc_endpoint;
 pub mod web_identity;
 
 pub use call_context::{CallContext, TlsSession};
-pub use caller::{Caller, CallerKind, CallerSource, ConsoleSession, ServiceCall, Session};
+pub use caller::{
+    Caller, CallerKind, CallerSource, ConsoleSession, ServiceCall, Session, SessionUser,
+};
 pub use credentials::{
     AccessKey, ClaimedCredentials, CredentialFault, CredentialStore, DevCredentials, FallbackStore,
     ReloadableCredentials, StaticCredentials,

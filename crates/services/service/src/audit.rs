@@ -7,7 +7,7 @@ use meridian_audit::{
     AuditRecord, EventType, IdentityType, JsonText, Resource, SessionContext, SessionIssuer,
     SourceAddress, TlsDetails, UserIdentity, ids,
 };
-use meridian_identity::{CallContext, Caller, CallerKind, Session, VpcEndpoint};
+use meridian_identity::{CallContext, Caller, CallerKind, Session, SessionUser, VpcEndpoint};
 use meridian_model::{AccountId, ErrorCode, KeyArn, Operation, Region, ServiceError, Timestamp};
 use uuid::Uuid;
 
@@ -155,7 +155,10 @@ pub(crate) fn identity(caller: &Caller) -> UserIdentity<'_> {
         identity_provider: None,
         session: caller.session.as_ref().map(|session| session_context(caller, session)),
         invoked_by,
-        is_from_console: caller.console.as_ref().is_some_and(|session| !session.is_for_stack),
+        is_from_console: caller
+            .console
+            .as_ref()
+            .is_some_and(|session| session.used_by == SessionUser::Console),
     }
 }
 

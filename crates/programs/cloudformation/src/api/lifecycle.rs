@@ -93,6 +93,7 @@ pub(super) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
     for (export, _) in stack.exports() {
         if let Some(user) = context.stacks.others(&stack.place).find(|it| it.imports(export)) {
             let user = &user.place.stack_name;
+            let export = stack.redact(export);
             return Err(validation(format!(
                 "Export {export} cannot be deleted as it is in use by {user}"
             )));

@@ -3,8 +3,8 @@
 //! As on AWS, a read is a `DescribeStacks` in the other stack's Region, by the stack's session or by
 //! the role that the call names.
 //!
-//! Always true: until its reads are allowed, a caller learns nothing of what a request has read, not
-//! even from an error.
+//! Always true: until its reads are allowed, a caller learns no more of the other stack than a
+//! denied `DescribeStacks` would tell it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -84,7 +84,7 @@ impl Run {
         let mut evaluator = Evaluator::new(&template, inputs)?;
         // Stacks of version 0.4.0 don't have the setting.
         let skips_unsupported = deployment.skips_unsupported || deployment.notice.is_some();
-        let reading = Reading { stack_tags: &deployment.proposal.tags, skips_unsupported };
+        let reading = Reading::new(&deployment.proposal, skips_unsupported);
         let mut omissions = Omissions::default();
         for logical_id in &template.resource_order {
             let Some(planned) = deployment.resources.get(logical_id) else { continue };

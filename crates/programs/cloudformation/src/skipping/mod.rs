@@ -3,8 +3,8 @@
 //! As little as possible is left out: a part of a resource if it is useful without it, or else the
 //! resource. The same rules apply while a deployment is planned and while it runs.
 //!
-//! Always true: a key is never skipped, nothing that exists is deleted, nobody gets more access than
-//! on AWS, and everything that is left out is listed.
+//! Always true: a key is never skipped, nothing that exists is deleted, the template's policies
+//! allow no more than on AWS, and everything that is left out is listed.
 
 mod policies;
 
@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::resources::schema::{Properties, Property, Shape};
 use crate::resources::{ResourceType, Tags};
+use crate::stacks::deployment::Proposal;
 use crate::stacks::resource::{Existence, Resource};
 use crate::template::error::{Locate as _, Result, TemplateError, invalid};
 use crate::template::evaluator::{Evaluator, Place};
@@ -21,6 +22,21 @@ use crate::template::{Definition, missing};
 
 pub(crate) const ADVICE: &str =
     "To deploy the rest, start Meridian with --skip-unsupported-resources.";
+
+/// Parts of the ARNs of the AWS managed policies that deny actions of Meridian's services (AWS Managed
+/// Policy Reference, January 2027).
+const DENYING_POLICIES: [&str; 9] = [
+    "/aws-service-role/",
+    "/root-task/",
+    "AllowList",
+    "Boundary",
+    "CloudWatchOmni",
+    "Deny",
+    "Quarantine",
+    "QuickSetupManagedInstanceProfile",
+    "UserRestricted",
+];
+const TAG_CONDITION_KEYS: [&str; 3] = ["aws:resourcetag", "iam:resourcetag", "aws:principaltag"];
 
 /// What a template asks for with one resource.
 pub(crate) enum Wanted {
@@ -37,11 +53,28 @@ pub(crate) enum Wanted {
 /// The settings of a deployment that bear on each resource.
 #[derive(Clone, Copy)]
 pub(crate) struct Reading<'a> {
-    pub(crate) stack_tags: &'a Tags,
+    stack_tags: &'a Tags,
     pub(crate) skips_unsupported: bool,
+    /// True if a policy in the template may have a condition on tags.
+    tests_tags: bool,
+    /// True if a policy in the template may have a condition on aliases.
+    tests_aliases: bool,
 }
 
-impl Reading<'_> {
+impl<'a> Reading<'a> {
+    pub(crate) fn new(proposal: &'a Proposal, skips_unsupported: bool) -> Self {
+        // A condition key can come from any section of the template, or from a parameter.
+        let mut text = proposal.body.clone();
+        text.extend(proposal.arguments.values().map(|argument| argument.value.as_str()));
+        text.make_ascii_lowercase();
+        Self {
+            stack_tags: &proposal.tags,
+            skips_unsupported,
+            tests_tags: TAG_CONDITION_KEYS.iter().any(|key| text.contains(key)),
+            tests_aliases: text.contains("kms:resourcealiases"),
+        }
+    }
+
     /// Evaluates and checks a resource. `existing` is the one that has its logical ID so far.
     pub(crate) fn wanted(
         self,
@@ -50,7 +83,7 @@ impl Reading<'_> {
         evaluator: &mut Evaluator<'_>,
     ) -> Result<Wanted> {
         let Some(kind) = ResourceType::find(&definition.type_name) else {
-            return Ok(skipped("Meridian doesn't support this resource type."));
+            return skip_unsupported_type(definition, evaluator);
         };
         if definition.creation_policy.is_some() || definition.update_policy.is_some() {
             return Err(invalid("CreationPolicy and UpdatePolicy aren't supported."));
@@ -64,7 +97,7 @@ impl Reading<'_> {
             match evaluator.includes(definition.condition.as_deref()).and(read) {
                 Ok(read) => read,
                 Err(error) if self.skips_unsupported && error.is_unsupported() => {
-                    return skip_whole(kind, &given, existing, error);
+                    return self.skip_whole(kind, &given, existing, error);
                 }
                 Err(error) => return Err(error),
             };
@@ -89,8 +122,68 @@ impl Reading<'_> {
         if self.skips_unsupported {
             omitted = trim(kind.properties, &mut given, place)?;
         }
+        if self.tests_tags
+            && let Some(tag) = omitted.iter().find(|path| path.starts_with("Tags"))
+        {
+            let message = "This tag needs a value that Meridian doesn't have. Skipping it could \
+                           turn off a Deny, because the template has a condition on tags.";
+            return Err(invalid(message)).at(tag);
+        }
         Ok((kind.read(&given, self.stack_tags)?, omitted))
     }
+
+    /// Skips a resource because of `error`, unless the stack would no longer be a fair test.
+    fn skip_whole(
+        self,
+        kind: &ResourceType,
+        given: &Value,
+        existing: Option<&Resource>,
+        error: TemplateError,
+    ) -> Result<Wanted> {
+        if matches!(kind.name, "AWS::KMS::Key" | "AWS::KMS::ReplicaKey") {
+            return Err(error.with_note("A key is never skipped."));
+        }
+        if existing.is_some_and(|resource| resource.existence != Existence::Skipped) {
+            return Err(error.with_note("Skipping the resource would delete it."));
+        }
+        if kind.name == "AWS::KMS::Alias" && self.tests_aliases {
+            let note = "Skipping it could turn off a Deny, because the template has a condition on \
+                    aliases.";
+            return Err(error.with_note(note));
+        }
+        // A group may have a Deny for its members.
+        let may_restrict =
+            kind.name == "AWS::IAM::UserToGroupAddition" || policies::may_deny(given);
+        if may_restrict && !applies_only_to_skipped(kind, given) {
+            return Err(error.with_note("Skipping the resource could drop a Deny."));
+        }
+        Ok(skipped(&error.reason()))
+    }
+}
+
+fn skip_unsupported_type(definition: &Definition, evaluator: &mut Evaluator<'_>) -> Result<Wanted> {
+    let skip = skipped("Meridian doesn't support this resource type.");
+    let Some(properties) = &definition.properties else { return Ok(skip) };
+    // Only these types have policies that apply to Meridian's services.
+    let (policy, note) = match definition.type_name.as_str() {
+        "AWS::Organizations::Policy" => {
+            let given = evaluator.evaluate(properties).at("Properties")?;
+            (given["Content"].clone(), " Attach it with `meridian account attach-policy` instead.")
+        }
+        "AWS::Events::EventBusPolicy" => {
+            let given = evaluator.evaluate(properties).at("Properties")?;
+            let is_for_default_bus = given.get("EventBusName").is_none_or(|name| name == "default");
+            match given.get("Statement") {
+                Some(statement) if is_for_default_bus => (json!({"Statement": statement}), ""),
+                Some(_) | None => return Ok(skip),
+            }
+        }
+        _ => return Ok(skip),
+    };
+    if policies::may_deny_own_service(&policy) {
+        return Err(invalid(format!("Skipping this policy could drop a Deny.{note}")));
+    }
+    Ok(skip)
 }
 
 fn skipped(reason: &str) -> Wanted {
@@ -103,27 +196,6 @@ pub(crate) fn may_skip_refused(kind: &ResourceType, properties: &Properties) -> 
     let is_about_access =
         ["AWS::KMS::", "AWS::IAM::"].iter().any(|start| kind.name.starts_with(start));
     !is_about_access && !policies::may_deny(&properties.clone().into())
-}
-
-/// Skips a resource because of `error`, unless the stack would no longer be a fair test.
-fn skip_whole(
-    kind: &ResourceType,
-    given: &Value,
-    existing: Option<&Resource>,
-    error: TemplateError,
-) -> Result<Wanted> {
-    if matches!(kind.name, "AWS::KMS::Key" | "AWS::KMS::ReplicaKey") {
-        return Err(error.with_note("A key is never skipped."));
-    }
-    if existing.is_some_and(|resource| resource.existence != Existence::Skipped) {
-        return Err(error.with_note("Skipping the resource would delete it."));
-    }
-    // A group may have a Deny for its members.
-    let may_restrict = kind.name == "AWS::IAM::UserToGroupAddition" || policies::may_deny(given);
-    if may_restrict && !applies_only_to_skipped(kind, given) {
-        return Err(error.with_note("Skipping the resource could drop a Deny."));
-    }
-    Ok(skipped(&error.reason()))
 }
 
 fn applies_only_to_skipped(kind: &ResourceType, given: &Value) -> bool {
@@ -169,13 +241,13 @@ fn is_unsupported(shape: Shape, value: &Value) -> bool {
     shape.read(value).is_err_and(|error| error.is_unsupported())
 }
 
-/// Returns whether this is one of AWS's own policies for another service. Those whose purpose is to
-/// deny stay, so that IAM refuses them.
+/// Returns whether this is one of AWS's own policies for another service. Those with a Deny that
+/// could matter stay, so that IAM refuses them.
 fn is_unknown_aws_policy(arn: &Value) -> bool {
     let Some(arn) = arn.as_str().and_then(|arn| arn.parse::<PolicyArn>().ok()) else {
         return false;
     };
-    let denies = ["Deny", "Quarantine"].iter().any(|word| arn.as_str().contains(word));
+    let denies = DENYING_POLICIES.iter().any(|part| arn.as_str().contains(part));
     arn.owner().is_none() && managed::document_of(&arn).is_none() && !denies
 }
 
@@ -212,5 +284,19 @@ impl Omissions {
             }
         }
         (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn aws_managed_policies_that_deny_are_kept() {
+        let is_skipped =
+            |name| is_unknown_aws_policy(&json!(format!("arn:aws:iam::aws:policy/{name}")));
+        assert!(is_skipped("AmazonS3FullAccess"));
+        assert!(!is_skipped("AWSIAMIdentityCenterAllowListForIdentityContext"));
+        assert!(!is_skipped("root-task/S3UnlockBucketPolicy"));
     }
 }

@@ -75,6 +75,14 @@ pub(super) fn may_deny(properties: &Value) -> bool {
     })
 }
 
+/// Returns whether a policy may deny a request that Meridian decides.
+pub(super) fn may_deny_own_service(policy: &Value) -> bool {
+    let Some(policy) = parsed(policy) else { return true };
+    // Tag policies and backup policies have no statements.
+    let statements = policy.get("Statement").map(one_or_many).unwrap_or_default();
+    statements.iter().any(|statement| !allows(statement) && !is_about_other_services(statement))
+}
+
 /// Returns a policy as a map, whether the template has it as a map or as JSON text.
 fn parsed(policy: &Value) -> Option<Cow<'_, Value>> {
     let policy = match policy {
@@ -226,6 +234,7 @@ mod tests {
             statement("Deny", "*", "Resource", format!("arn:aws:{FROM_SSM}")),
             statement("Deny", "*", "Principal", json!({"AWS": [FROM_SSM, "a"]})),
             statement("Deny", "*", "Condition", json!({"ArnLike": {"a:b": QUEUE}})),
+            statement("Deny", "*", "Condition", json!({"Null": {FROM_SSM: "true"}})),
             statement(FROM_SSM, "*", "Resource", "*"),
             json!({"Effect": "Deny", "NotAction": "s3:*", "Resource": FROM_SSM}),
             json!(FROM_SSM),

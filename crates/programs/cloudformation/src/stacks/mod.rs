@@ -258,9 +258,14 @@ impl Stack {
         self.add_event(names, status, reason, at);
     }
 
-    fn redacted(&self, reason: Option<String>) -> Option<String> {
+    /// Hides the stack's `NoEcho` values in a text.
+    pub(crate) fn redact(&self, text: &str) -> String {
         let secrets = self.deployments().map(Deployment::secrets);
-        reason.map(|reason| secrets.fold(reason, |text, secrets| secrets.redact(&text)))
+        secrets.fold(text.to_owned(), |text, secrets| secrets.redact(&text))
+    }
+
+    fn redacted(&self, reason: Option<String>) -> Option<String> {
+        reason.map(|reason| self.redact(&reason))
     }
 
     fn add_event(

@@ -250,7 +250,7 @@ impl<'a> Evaluator<'a> {
         };
         let inspected = functions::inspected(name, &argument);
         if let Some(text) = inspected.iter().copied().find_map(missing::find) {
-            return Ok(text.into());
+            return Ok(missing::derived_from(text).into());
         }
         let result = match name {
             "Fn::ImportValue" => self.import(&text(&argument)?)?,

@@ -9,6 +9,7 @@ use crate::template::error::{Result, TemplateError, unsupported};
 
 const START: &str = "{{resolve:";
 const OF_RESOURCE: &str = "{{resolve:resource:";
+const OF_VALUE: &str = "{{resolve:value:";
 
 /// Stands for the name or ARN of a skipped resource, which therefore names nothing in Meridian.
 pub(super) fn name_of(logical_id: &str) -> String {
@@ -17,15 +18,24 @@ pub(super) fn name_of(logical_id: &str) -> String {
 
 /// Stands for a value that could be anything, even the ARN of a key.
 pub(crate) fn value_of(name: &str) -> String {
-    [START, "value:", name, "}}"].concat()
+    [OF_VALUE, name, "}}"].concat()
 }
 
-/// Returns the first string in `value` that depends on a missing value.
+/// Stands for what a function such as `Fn::Split` makes of a string with a missing value. That can
+/// be anything, whatever the string began with.
+pub(super) fn derived_from(text: &str) -> String {
+    text[known_start(text).len()..].replace(OF_RESOURCE, OF_VALUE)
+}
+
+/// Returns the first string or field name in `value` that depends on a missing value.
 pub(crate) fn find(value: &Value) -> Option<&str> {
     match value {
         Value::String(text) => is_in(text).then_some(text),
         Value::Array(items) => items.iter().find_map(find),
-        Value::Object(fields) => fields.values().find_map(find),
+        Value::Object(fields) => {
+            let name = fields.keys().map(String::as_str).find(|name| is_in(name));
+            name.or_else(|| fields.values().find_map(find))
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) => None,
     }
 }

@@ -38,10 +38,12 @@ impl Secrets {
         let mut is_hidden = vec![false; message.len()];
         for secret in self.0.lock().iter() {
             let secret = secret.to_ascii_lowercase();
-            let escaped = secret.escape_debug().to_string();
+            let quoted = Value::from(secret.as_str()).to_string();
+            let in_json = &quoted[1..quoted.len() - 1];
+            let escaped = [&secret, in_json].map(|form| form.escape_debug().to_string());
             let words = secret.split(|sign: char| !sign.is_alphanumeric());
             let long_words = words.filter(|word| word.len() >= WORD_BYTES_MIN);
-            for part in long_words.chain([secret.as_str(), escaped.as_str()]) {
+            for part in long_words.chain([&secret, in_json, &escaped[0], &escaped[1]]) {
                 for (start, found) in searched.match_indices(part) {
                     is_hidden[start..start + found.len()].fill(true);
                 }
@@ -74,6 +76,7 @@ mod tests {
             (json!(["pin", "pin-2", ""]), "not pin-2 or pin", "not **** or ****"),
             (json!("Sword.Fish"), "No provider sword.fish.", "No provider ****."),
             (json!("a\"b\\c"), r#"Invalid: "a\"b\\c""#, r#"Invalid: "****""#),
+            (json!("a'b\"c"), r#"Invalid: ["a'b\"c"]"#, r#"Invalid: ["****"]"#),
             (json!(long), &cut_off, "Template format error: No **** ****:"),
         ] {
             let all = Secrets::default();

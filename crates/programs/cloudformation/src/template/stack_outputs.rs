@@ -50,6 +50,9 @@ impl OutputName {
     /// Reads the evaluated argument of a call in the stack at `place`.
     pub(super) fn read(argument: Value, place: &Place) -> Result<Self> {
         let Argument { stack_name, output_name, region, role_arn } = typed(argument)?;
+        if stack_name.starts_with("arn:") {
+            return Err(invalid("Expected the stack's name, not its ARN.")).at("StackName");
+        }
         let account = match &role_arn {
             Some(arn) => {
                 let account = arn.split(':').nth(4).and_then(|account| account.parse().ok());

@@ -72,15 +72,23 @@ impl ConsoleBackend {
             return Ok(None);
         }
         let region = &self.node.group().name().region;
-        let claimed = match &of_role {
-            Some(role) => ClaimedCredentials {
+        let source = if let Some(role) = &of_role {
+            let claimed = ClaimedCredentials {
                 access_key_id: &role.access_key_id,
                 session_token: Some(&role.session_token),
                 region,
-            },
-            None => claimed_credentials(parts, region).ok_or_else(ServiceError::internal)?,
+            };
+            Source::StackWithRole(self.source_of(claimed)?)
+        } else {
+            let claimed = claimed_credentials(parts, region).ok_or_else(ServiceError::internal)?;
+            Source::Stack(self.source_of(claimed)?)
         };
-        self.open_stack_session(claimed).map(Some)
+        let session = self.open_console(source)?;
+        Ok(Some(StackSession {
+            access_key_id: session.access_key_id,
+            secret: session.secret.expose().to_owned(),
+            token: Some(session.session_token),
+        }))
     }
 
     fn allow_action(&self, context: &CallContext, action: &Action) -> Result<(), ServiceError> {
@@ -100,10 +108,7 @@ impl ConsoleBackend {
         self.iam.allow_in_account(context, "cloudformation:UntagResource", stack, removal)
     }
 
-    fn open_stack_session(
-        &self,
-        claimed: ClaimedCredentials<'_>,
-    ) -> Result<StackSession, ServiceError> {
+    fn source_of(&self, claimed: ClaimedCredentials<'_>) -> Result<Box<Source>, ServiceError> {
         let (id, token) = (claimed.access_key_id, claimed.session_token);
         let is_unverified =
             self.node.configured_credentials().danger_unverified_caller(claimed).is_some();
@@ -115,12 +120,7 @@ impl ConsoleBackend {
             let token = token.and_then(|token| STANDARD.decode(token).ok());
             Source::Credentials(id.to_owned(), token, digest(&key.secret))
         };
-        let session = self.open_console(Source::Stack(Box::new(credentials)))?;
-        Ok(StackSession {
-            access_key_id: session.access_key_id,
-            secret: session.secret.expose().to_owned(),
-            token: Some(session.session_token),
-        })
+        Ok(Box::new(credentials))
     }
 
     async fn record_action(

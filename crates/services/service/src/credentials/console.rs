@@ -9,7 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_crypto::SessionKeyId;
 use meridian_crypto::session_token::PAYLOAD_LEN_MAX;
-use meridian_identity::{AccessKey, Caller, ClaimedCredentials, ConsoleSession, CredentialFault};
+use meridian_identity::{
+    AccessKey, Caller, ClaimedCredentials, ConsoleSession, CredentialFault, SessionUser,
+};
 use meridian_model::{AccountId, Region, ServiceError, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Kind, sign_out_name};
@@ -39,6 +41,8 @@ pub(crate) enum Source {
     Stack(Box<Source>),
     /// An access key ID and a session token that a cluster for tests accepts without a signature.
     Unverified(String, Option<String>),
+    /// The credentials of a service role, as which a stack acts.
+    StackWithRole(Box<Source>),
 }
 
 /// The content of a token.
@@ -115,12 +119,18 @@ impl Lookup<'_> {
             return Err(CredentialFault::Unrecognized);
         }
         let source = self.caller_of(&payload.source, payload.id)?;
-        let is_for_stack = matches!(payload.source, Source::Stack(_));
+        let used_by = match payload.source {
+            Source::Stack(_) => SessionUser::Stack,
+            Source::StackWithRole(_) => SessionUser::StackWithRole,
+            Source::Credentials(..) | Source::Principal(_) | Source::Unverified(..) => {
+                SessionUser::Console
+            }
+        };
         let console = ConsoleSession {
             id: payload.id.to_owned(),
             issued_at: payload.issued_at,
             expires_at,
-            is_for_stack,
+            used_by,
         };
         if has_ended(self.state, source.account, &console) {
             return Err(CredentialFault::Unrecognized);
@@ -153,7 +163,9 @@ impl Lookup<'_> {
                 let claimed = ClaimedCredentials { access_key_id, session_token, region };
                 self.configured.danger_unverified_caller(claimed).as_deref().cloned()
             }
-            Source::Stack(source) => Some(self.caller_of(source, session_id)?),
+            Source::Stack(source) | Source::StackWithRole(source) => {
+                Some(self.caller_of(source, session_id)?)
+            }
         };
         found.ok_or(CredentialFault::Unrecognized)
     }

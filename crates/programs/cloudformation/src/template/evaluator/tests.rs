@@ -104,6 +104,8 @@ fn missing_values_stay_visible_in_what_is_made_of_them() {
     assert_values([
         ("!Sub '${Queue.Arn}/${New}'", json!("{{resolve:resource:Queue}}/\0")),
         ("!Select [0, !Split [':', !GetAtt Custom.Arn]]", json!("{{resolve:value:Custom}}")),
+        ("!Select [0, !Split [':', !GetAtt Queue.Arn]]", json!("{{resolve:value:Queue}}")),
+        ("!ImportValue {Fn::Sub: 'arn:aws:s3:${Queue}'}", json!("{{resolve:value:Queue}}")),
         ("!GetAtt Queue.KmsKeyArn", json!("{{resolve:value:Queue}}")),
         ("!If [Undecided, a, b]", json!("{{resolve:value:Stage}}")),
         ("!Select [0, [a, !Ref Queue]]", json!("a")),

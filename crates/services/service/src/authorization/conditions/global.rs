@@ -145,7 +145,7 @@ impl<'a> Global<'a> {
     /// service calls for itself, `aws:CalledVia` only if it calls on behalf of the caller.
     fn of_service(&self, name: &str) -> Option<ContextValue<'a>> {
         match name {
-            "viaawsservice" => Some(boolean(self.service_for_caller().is_some())),
+            "viaawsservice" => Some(boolean(self.called_via().next().is_some())),
             "viaawsmcpservice" => Some(boolean(false)),
             "calledvia" => some_of(self.called_via()),
             "calledviafirst" => self.called_via().next().map(one),
@@ -172,7 +172,9 @@ impl<'a> Global<'a> {
     /// The services through which the request came, in the order of the calls.
     fn called_via(&self) -> impl Iterator<Item = &'a str> {
         let earlier = self.caller().service_call.iter().flat_map(|call| &call.earlier_services);
-        earlier.map(String::as_str).chain(self.service_for_caller())
+        // A service role makes requests of its own (IAM User Guide, "aws:CalledVia").
+        let last = self.service_for_caller().filter(|_| !self.caller().is_service_role_of_stack());
+        earlier.map(String::as_str).chain(last)
     }
 
     /// The service that calls on behalf of the caller, if one does.
