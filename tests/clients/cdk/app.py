@@ -26,7 +26,8 @@ key = kms.Key(
 )
 
 service = stack("Service", "us-east-1")
-key.grant_encrypt(iam.Role(service, "Writer", role_name="writer", assumed_by=iam.AccountRootPrincipal()))
+writer = iam.Role(service, "Writer", role_name="writer", assumed_by=iam.AccountRootPrincipal())
+key.grant_encrypt(writer)
 
 replica = stack("Replica", "eu-west-1")
 everything = iam.PolicyStatement(

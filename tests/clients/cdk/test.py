@@ -19,7 +19,8 @@ os.environ.update(
 
 def cdk(*arguments):
     """Returns the output of a command, which must succeed."""
-    done = subprocess.run(["cdk", "--no-notices", *arguments], check=False, capture_output=True, text=True)
+    command = ["cdk", "--no-notices", *arguments]
+    done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout + done.stderr
 

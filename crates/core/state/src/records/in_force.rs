@@ -120,7 +120,9 @@ impl IdentityChange {
                 AccountChange::Join(_)
                 | AccountChange::Leave(_)
                 | AccountChange::AttachPolicy(_)
-                | AccountChange::DetachPolicy(..) | AccountChange::AttachUnitPolicy(_) | AccountChange::DetachUnitPolicy(..),
+                | AccountChange::DetachPolicy(..)
+                | AccountChange::AttachUnitPolicy(_)
+                | AccountChange::DetachUnitPolicy(..),
             ) => true,
 
             Self::SetRegions { .. }

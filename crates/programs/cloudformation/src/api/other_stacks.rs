@@ -1,7 +1,7 @@
 //! `Fn::GetStackOutput`: reads the outputs of other stacks, and has a node check each read.
 //!
-//! As on AWS, a read is a `DescribeStacks` in the other stack's Region, by the stack's session or by
-//! the role that the call names.
+//! As on AWS, a read is a `DescribeStacks` in the other stack's Region, by the stack's session or
+//! by the role that the call names.
 //!
 //! Always true: until its reads are allowed, a caller learns no more of the other stack than a
 //! denied `DescribeStacks` would tell it.

@@ -156,7 +156,7 @@ impl Run {
         }
         resource.existence = Existence::Skipped;
         resource.pending = None;
-        resource.properties = properties.clone();
+        resource.properties.clone_from(properties);
         self.skip(resource, &format!("Skipped: {}", secrets.redact(&refusal.to_string()))).await
     }
 

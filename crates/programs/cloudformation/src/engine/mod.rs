@@ -34,7 +34,10 @@ enum Failure {
     Store(#[from] StoreError),
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("{}. If AWS accepts these settings, they can be skipped. {ADVICE}", .0.to_string().trim_end_matches('.'))]
+    #[error(
+        "{}. If AWS accepts these settings, they can be skipped. {ADVICE}",
+        .0.to_string().trim_end_matches('.')
+    )]
     Skippable(CallError),
     #[error("{0} already exists, and doesn't belong to this resource.")]
     Taken(String),

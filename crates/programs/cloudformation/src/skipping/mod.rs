@@ -23,8 +23,8 @@ use crate::template::{Definition, missing};
 pub(crate) const ADVICE: &str =
     "To deploy the rest, start Meridian with --skip-unsupported-resources.";
 
-/// Parts of the ARNs of the AWS managed policies that deny actions of Meridian's services (AWS Managed
-/// Policy Reference, January 2027).
+/// Parts of the ARNs of the AWS managed policies that deny actions of Meridian's services (AWS
+/// Managed Policy Reference, January 2027).
 const DENYING_POLICIES: [&str; 9] = [
     "/aws-service-role/",
     "/root-task/",

@@ -156,7 +156,8 @@ impl<'a> Evaluator<'a> {
         text(&self.evaluate(expression)?)
     }
 
-    /// Evaluates something that becomes part of a name, which messages and other stacks' owners see.
+    /// Evaluates something that becomes part of a name, which messages and other stacks' owners
+    /// see.
     pub(super) fn evaluate_name(&mut self, expression: &Value) -> Result<Value> {
         let reads_before = self.secret_reads;
         let value = self.evaluate(expression)?;

@@ -1,7 +1,7 @@
 //! Values that Meridian doesn't have, because they come from SSM or from a skipped resource.
 //!
-//! Such a value is written like a dynamic reference, `{{resolve:…}}`, which is one kind of it. So it
-//! survives `Fn::Sub`, `Fn::Join` and exports, and shows exactly which strings depend on it.
+//! Such a value is written like a dynamic reference, `{{resolve:…}}`, which is one kind of it. So
+//! it survives `Fn::Sub`, `Fn::Join` and exports, and shows exactly which strings depend on it.
 
 use serde_json::Value;
 

@@ -31,8 +31,8 @@ impl Secrets {
         self.0.lock().clone()
     }
 
-    /// Hides each secret in a message. Services escape a value, cut it off or change its case before
-    /// they quote it, so its words are hidden too, in any case.
+    /// Hides each secret in a message. Services escape a value, cut it off or change its case
+    /// before they quote it, so its words are hidden too, in any case.
     pub(crate) fn redact(&self, message: &str) -> String {
         let searched = message.to_ascii_lowercase();
         let mut is_hidden = vec![false; message.len()];

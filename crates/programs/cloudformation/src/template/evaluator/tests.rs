@@ -92,7 +92,8 @@ fn language_extensions_have_their_documented_results() {
             json!({"a11": ["a", "1.1-id", "${X}"], "b11": ["b", "1.1-id", "${X}"]}),
         ),
         (
-            "{'Fn::ForEach::A': [X, [ld], {A: {Ref: !Sub 'O${X}'}, B: !GetAtt [!Sub 'O${X}', Arn]}]}",
+            "{'Fn::ForEach::A': [X, [ld], {A: {Ref: !Sub 'O${X}'}, \
+             B: !GetAtt [!Sub 'O${X}', Arn]}]}",
             json!({"A": "id", "B": "arn"}),
         ),
         ("{'Fn::ForEach::A': [X, ['${Secret}'], {A: !Sub '${X}'}]}", json!({"A": "${Secret}"})),
