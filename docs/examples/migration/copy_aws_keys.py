@@ -30,6 +30,7 @@ from migration_support import (
     fingerprint,
     list_all,
     new_parser,
+    read_alias_names,
     read_policy,
     read_policy_file,
     read_tags,
@@ -68,10 +69,6 @@ def read_rotation_days(kms: Client, key: Json) -> int | None:
     return status.get("RotationPeriodInDays", 365) if status["KeyRotationEnabled"] else None
 
 
-def read_alias_names(kms: Client, key: Json) -> set[str]:
-    return {it["AliasName"] for it in list_all(kms, "list_aliases", "Aliases", KeyId=key["Arn"])}
-
-
 def is_replica(key: Json) -> bool:
     return bool(key.get("MultiRegionConfiguration", {}).get("MultiRegionKeyType") == "REPLICA")
 
@@ -98,7 +95,7 @@ class Copier:
         # Read everything first, so that a missing permission can't leave an incomplete copy.
         policy = self.choose_policy(key)
         days = read_rotation_days(self.aws, key)
-        aliases = read_alias_names(self.aws, key)
+        aliases = read_alias_names(self.aws, key["Arn"])
         material = self.describe_material(key)
         tags = read_tags(self.aws, key) | {SOURCE_TAG: key["Arn"]}
         for name in [name for name in tags if name.lower().startswith("aws:")]:
@@ -151,7 +148,7 @@ class Copier:
 
     def report_remaining_work(self, key: Json, copy: Json, aliases: set[str]) -> None:
         # An IAM policy may grant access by alias.
-        for alias in sorted(read_alias_names(self.target.kms, copy) - aliases):
+        for alias in sorted(read_alias_names(self.target.kms, copy["Arn"]) - aliases):
             self.report.problem(key["Arn"], f"only its copy has {alias}")
         for region in sorted(replica_regions(key) - replica_regions(copy) - {self.target.region}):
             self.report.problem(key["Arn"], f"its replica; run the script for {region} too")
@@ -201,13 +198,13 @@ class Copier:
         }
         if not is_replica(key):
             request |= {it: key[it] for it in ("KeySpec", "KeyUsage", "Origin", "MultiRegion")}
-            return changes.create_key(self.target, request)
+            return changes.create_key(self.target, key["Arn"], request)
         original = key["MultiRegionConfiguration"]["PrimaryKey"]
         home = Meridian(self.options, original["Region"])
         primary = home.find_copy(original["Arn"])
         if not primary:
             raise NotMoved(f"it's a replica; run the script for {home.region} first")
-        return changes.replicate_key(home, primary, self.target, request)
+        return changes.replicate_key(home, primary, self.target, key["Arn"], request)
 
 
 def material_check(kms: Client, key: Json) -> str:

@@ -150,6 +150,10 @@ def read_tags(kms: Client, key: Json) -> dict[str, str]:
     return {tag["TagKey"]: tag["TagValue"] for tag in tags}
 
 
+def read_alias_names(kms: Client, key_id: str) -> set[str]:
+    return {it["AliasName"] for it in list_all(kms, "list_aliases", "Aliases", KeyId=key_id)}
+
+
 def tag_list(tags: dict[str, str]) -> list[Json]:
     return [{"TagKey": name, "TagValue": value} for name, value in tags.items()]
 
@@ -191,10 +195,13 @@ class Meridian:
             TagFilters=[{"Key": tag, "Values": [value]}],
         )
 
+    def find_copies(self, source: str) -> list[Json]:
+        tagged = self.find_tagged("kms:key", SOURCE_TAG, source)
+        return [self.describe(resource["ResourceARN"]) for resource in tagged]
+
     def find_copy(self, source: str) -> Json | None:
         """Returns the key that an earlier run created, even if it's being deleted."""
-        tagged = self.find_tagged("kms:key", SOURCE_TAG, source)
-        keys = [self.describe(resource["ResourceARN"]) for resource in tagged]
+        keys = self.find_copies(source)
         if len(keys) > 1:
             ids = ", ".join(key["KeyId"] for key in keys)
             raise NotMoved(f"several keys are tagged as its copy ({ids}); untag all but one")

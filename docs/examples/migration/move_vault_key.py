@@ -111,6 +111,8 @@ class Move:
         self.aliases = {target: target.read_aliases() for target in self.targets}
         versions = range(1, self.transit.latest + 1)
         self.copies = [self.find(target, it) for target in self.targets for it in versions]
+        # True once Vault has confirmed that an earlier run's copy comes from this very key.
+        self.is_same_source = False
 
     def find(self, target: Meridian, version: int) -> Copy:
         key = target.find_copy(self.transit.source(version))
@@ -144,6 +146,8 @@ class Move:
             except StaysBehind as reason:
                 copy.reason_to_stay = str(reason)
         self.check_aliases()
+        for copy in filter(self.lacks_restrictions, self.copies):
+            self.check_may_restrict(copy)
         if self.with_step(Step.CREATE):
             self.check_policy_flag()
         if self.with_step(Step.CREATE) or any(map(self.lacks_restrictions, self.copies)):
@@ -191,6 +195,7 @@ class Move:
         if self.transit.is_revoked(copy.version):
             raise StaysBehind("Vault can't verify a version below min_decryption_version")
         self.transit.check_same_key(kms, copy.key_id, copy.version)
+        self.is_same_source = True
         return Step.KEEP_VERIFIED
 
     def check_before_retiring(self, copy: Copy) -> None:
@@ -200,10 +205,30 @@ class Move:
         kms = copy.target.kms
         try:
             self.transit.check_same_key(kms, copy.key_id, copy.version)
+            self.is_same_source = True
         except kms.exceptions.ClientError as error:
             # The user may already have blocked the copy.
             if error.response["Error"]["Code"] != "AccessDeniedException":
                 raise
+
+    def check_may_restrict(self, copy: Copy) -> None:
+        """Keeps a restriction from stopping applications by mistake."""
+        if not copy.key["Enabled"]:
+            return
+        # Vault can't check a revoked version, and another Vault may have a key of the same name.
+        if self.transit.is_revoked(copy.version) and not self.is_same_source:
+            raise NotMoved(
+                f"Vault can't confirm that {copy.key_id} is a copy of its revoked v{copy.version}. "
+                "If it is, disable that copy, or lower min_decryption_version for one run"
+            )
+        latest = [it for it in self.copies if it.target is copy.target][-1]
+        keeps_main_alias = self.aliases[copy.target].get(self.alias) == copy.key_id
+        if keeps_main_alias and latest.step is Step.LEAVE_BEHIND:
+            raise NotMoved(
+                f"{self.alias} would stop working, because v{copy.version} is retired and "
+                f"v{latest.version} stays behind: {latest.reason_to_stay}. "
+                f"Start over with v{latest.version}, or delete the alias"
+            )
 
     def check_may_import(self, copy: Copy) -> None:
         """Keeps an import from bringing back a version that was revoked on either side."""
@@ -253,7 +278,9 @@ class Move:
     def check_regions_flag(self) -> None:
         """A new version or a new restriction must reach every Region that has the key."""
         for copy in self.copies:
-            if missing := ",".join(sorted(replica_regions(copy.key) - set(self.regions))):
+            primary = copy.key.get("MultiRegionConfiguration", {}).get("PrimaryKey")
+            regions = replica_regions(copy.key) | ({primary["Region"]} if primary else set())
+            if missing := ",".join(sorted(regions - set(self.regions))):
                 raise NotMoved(f"earlier copies have replicas; add {missing} to --replica-regions")
 
     def carry_out(self, changes: Changes) -> None:
@@ -274,8 +301,8 @@ class Move:
             self.restrict(changes, copy)
 
     def create(self, changes: Changes, copy: Copy) -> None:
-        tags = {SOURCE_TAG: self.transit.source(copy.version), PENDING_TAG: "true"}
-        request: Json = {"Tags": tag_list(tags)}
+        source = self.transit.source(copy.version)
+        request: Json = {"Tags": tag_list({SOURCE_TAG: source, PENDING_TAG: "true"})}
         if self.transit.is_retired(copy.version):
             # Only this script may use the copy until it has been verified.
             exception = {"Condition": {"StringNotEquals": {"aws:userid": self.caller["UserId"]}}}
@@ -286,10 +313,10 @@ class Move:
         if copy.target is self.home:
             request |= {"KeySpec": self.transit.spec, "KeyUsage": self.transit.usage}
             request |= {"Origin": "EXTERNAL", "MultiRegion": len(self.regions) > 1}
-            copy.key = changes.create_key(self.home, request)
+            copy.key = changes.create_key(self.home, source, request)
         else:
             primary = self.primary_of(copy).key
-            copy.key = changes.replicate_key(self.home, primary, copy.target, request)
+            copy.key = changes.replicate_key(self.home, primary, copy.target, source, request)
         copy.policy = read_policy(copy.target.kms, copy.key)
 
     def import_material(self, changes: Changes, copy: Copy) -> None:
@@ -325,13 +352,8 @@ class Move:
 
     def restrict(self, changes: Changes, copy: Copy) -> None:
         """Denies what Vault denies, even for a copy that stays disabled for now."""
-        kms, arn = copy.target.kms, copy.key["Arn"]
-        request = {"KeyId": arn, "PolicyName": "default"}
-        restrictions = self.restrictions_in_vault(copy.version)
-        kms.put_key_policy(Policy=with_restrictions(copy.policy, restrictions), **request)
-        changes.on_failure(
-            f"restore the policy of {arn}", kms.put_key_policy, Policy=copy.policy, **request
-        )
+        policy = with_restrictions(copy.policy, self.restrictions_in_vault(copy.version))
+        changes.replace_policy(copy.target, copy.key, copy.policy, policy)
 
     def print_results(self, report: Report) -> None:
         name, first = self.transit.name, self.transit.first_untrimmed

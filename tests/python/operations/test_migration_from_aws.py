@@ -365,3 +365,13 @@ def test_rsa_ciphertexts_are_reencrypted(migration, aws):
     command = block(GUIDE, "sh", "reencrypt.py", "from_aws").strip()
     migration.run(f"{command} --from-key alias/rsa --aws-algorithm {algorithm}")
     assert migration.decrypt_results() == [(1, b"kept")]
+
+
+@pytest.mark.parametrize("operation", ["CreateKey", "CreateAlias"])
+def test_a_lost_response_leaves_nothing_behind(migration, aws, operation):
+    new_aliased_key(aws, "alias/orders")
+    with meridian_kms.Faults(migration.url).during("lose-response", operations=[operation]):
+        migration.run(COPY, fails=True)
+    assert set(migration.key_states()) == {"PendingDeletion"}
+    assert (migration.aliases(), migration.records()) == ({}, [])
+    migration.run(COPY)

@@ -165,7 +165,22 @@ def test_a_copy_of_another_key_fails_the_check(migration, vault):
     vault.call("transit/keys/app/rotate")
     vault.call("transit/keys/app/config", min_encryption_version=2)
     assert "different key material" in migration.run(f"{MOVE} app", fails=True)
+    vault.call("transit/keys/app/config", min_decryption_version=2)
+    assert "can't confirm" in migration.run(f"{MOVE} app", fails=True)
     assert migration.key_count() == 1 and sign(migration.kms, "alias/app")
+
+
+def test_the_main_alias_keeps_working_after_a_failure(migration, vault):
+    vault.create("app", "ecdsa-p256")
+    migration.run(f"{MOVE} app")
+    vault.call("transit/keys/app/rotate")
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    with meridian_kms.Faults(migration.url).during("lose-response", operations=["UpdateAlias"]):
+        assert "NOT UNDONE" in migration.run(f"{MOVE} app", fails=True)
+    assert sign(migration.kms, "alias/app")
+    migration.kms.disable_key(KeyId=migration.key("alias/app/v2")["KeyId"])
+    assert "would stop working" in migration.run(f"{MOVE} app", fails=True)
+    assert sign(migration.kms, "alias/app")
 
 
 def write_strict_policy(migration):
@@ -418,6 +433,7 @@ def test_copies_get_the_restrictions_of_their_versions(migration, vault):
 
     vault.call("transit/keys/app/config", min_decryption_version=2)
     assert f"add {EU} to --replica-regions" in migration.run(f"{MOVE} app", fails=True)
+    assert f"add {US} to" in migration.run(f"{MOVE} app --region {EU}", fails=True)
     vault.call("transit/keys/app/rotate")
     vault.call("transit/keys/app/config", min_encryption_version=3)
     migration.run(command)
