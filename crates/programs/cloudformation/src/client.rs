@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::authorization::Incoming;
 use crate::resources::call::{Call, Service};
+use crate::skipping;
 use crate::stacks::Authority;
 
 /// The time for which a request is retried. It covers an election and an automatic failover.
@@ -208,11 +209,10 @@ impl CallError {
 
 /// Returns the setting that gets past a refusal, if there is one.
 fn advice(operation: &str, code: &str, message: &str) -> &'static str {
-    // No setting accepts an unknown policy as a permissions boundary.
-    if operation.starts_with("Attach")
-        && code == "NoSuchEntity"
-        && message.contains(":iam::aws:policy/")
-    {
+    // With the setting, an unknown policy has no effect, so it can't be a boundary or deny anything.
+    let can_do_without =
+        operation.starts_with("Attach") && !skipping::names_denying_policy(message);
+    if code == "NoSuchEntity" && message.contains(":iam::aws:policy/") && can_do_without {
         " To accept AWS managed policies that Meridian doesn't have, start `meridian dev` with \
          --any-credentials."
     } else if message.to_ascii_lowercase().contains("invalid principal") {

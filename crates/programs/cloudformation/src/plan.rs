@@ -444,8 +444,22 @@ Resources:
                 true,
             )
         };
-        assert!(on_bus("default").unwrap_err().contains("could drop a Deny"));
+        for name in ["default", "'arn:aws:events:::event-bus/default'", "'{{resolve:ssm:/bus}}'"] {
+            assert!(on_bus(name).unwrap_err().contains("could drop a Deny"), "{name}");
+        }
         assert_eq!(on_bus("other"), Ok(()));
+    }
+
+    #[test]
+    fn an_aws_managed_policy_that_denies_is_not_skipped() {
+        let with_policy = |name: &str| {
+            let properties = format!("{{ManagedPolicyArns: ['arn:aws:iam::aws:policy/{name}']}}");
+            check(&format!("U: {{Type: AWS::IAM::User, Properties: {properties}}}"), true)
+        };
+        for name in ["AWSIAMIdentityCenterAllowListForIdentityContext", "root-task/S3Unlock"] {
+            assert!(with_policy(name).unwrap_err().contains("could drop a Deny"), "{name}");
+        }
+        assert_eq!(with_policy("AmazonS3FullAccess"), Ok(()));
     }
 
     #[test]

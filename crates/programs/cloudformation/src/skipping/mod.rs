@@ -172,7 +172,9 @@ fn skip_unsupported_type(definition: &Definition, evaluator: &mut Evaluator<'_>)
         }
         "AWS::Events::EventBusPolicy" => {
             let given = evaluator.evaluate(properties).at("Properties")?;
-            let is_for_default_bus = given.get("EventBusName").is_none_or(|name| name == "default");
+            let bus = given["EventBusName"].as_str().unwrap_or("default");
+            let is_any_bus = missing::is_in(bus) && !missing::names_skipped_resource(bus);
+            let is_for_default_bus = is_any_bus || bus.rsplit('/').next() == Some("default");
             match given.get("Statement") {
                 Some(statement) if is_for_default_bus => (json!({"Statement": statement}), ""),
                 Some(_) | None => return Ok(skip),
@@ -215,6 +217,13 @@ fn trim(schema: &[Property], given: &mut Value, place: &Place) -> Result<Vec<Str
         match (*shape, value) {
             (Shape::Policy, policy) => parts = policies::trim(policy, place).at(name)?,
             (Shape::List(_), Value::Array(arns)) if *name == "ManagedPolicyArns" => {
+                let mut unknown = arns.iter().filter(|arn| is_unknown_aws_policy(arn));
+                if let Some(arn) =
+                    unknown.find(|arn| arn.as_str().is_some_and(names_denying_policy))
+                {
+                    let message = format!("Meridian lacks {arn}. Skipping it could drop a Deny.");
+                    return Err(invalid(message)).at(name);
+                }
                 parts = remove_items(arns, is_unknown_aws_policy);
             }
             (Shape::List(item), Value::Array(items)) if *is_dispensable => {
@@ -241,14 +250,15 @@ fn is_unsupported(shape: Shape, value: &Value) -> bool {
     shape.read(value).is_err_and(|error| error.is_unsupported())
 }
 
-/// Returns whether this is one of AWS's own policies for another service. Those with a Deny that
-/// could matter stay, so that IAM refuses them.
+/// Returns whether this is one of AWS's own policies for another service.
 fn is_unknown_aws_policy(arn: &Value) -> bool {
-    let Some(arn) = arn.as_str().and_then(|arn| arn.parse::<PolicyArn>().ok()) else {
-        return false;
-    };
-    let denies = DENYING_POLICIES.iter().any(|part| arn.as_str().contains(part));
-    arn.owner().is_none() && managed::document_of(&arn).is_none() && !denies
+    let arn = arn.as_str().and_then(|arn| arn.parse::<PolicyArn>().ok());
+    arn.is_some_and(|arn| arn.owner().is_none() && managed::document_of(&arn).is_none())
+}
+
+/// Returns whether a text names an AWS managed policy with a Deny that could matter.
+pub(crate) fn names_denying_policy(text: &str) -> bool {
+    DENYING_POLICIES.iter().any(|part| text.contains(part))
 }
 
 /// Returns the indexes that the removed items had.
@@ -284,19 +294,5 @@ impl Omissions {
             }
         }
         (!sentences.is_empty()).then(|| sentences.join(" "))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn aws_managed_policies_that_deny_are_kept() {
-        let is_skipped =
-            |name| is_unknown_aws_policy(&json!(format!("arn:aws:iam::aws:policy/{name}")));
-        assert!(is_skipped("AmazonS3FullAccess"));
-        assert!(!is_skipped("AWSIAMIdentityCenterAllowListForIdentityContext"));
-        assert!(!is_skipped("root-task/S3UnlockBucketPolicy"));
     }
 }
