@@ -43,7 +43,7 @@ STOP_SIGNALS = [it for it in signal.Signals if it.name in ("SIGINT", "SIGTERM", 
 class UndoStep:
     description: str
     run: Callable[[], object]
-    # True if applications could lose their key when the earlier changes are undone without it.
+    # True if the earlier changes must stay when this step fails, because something needs them.
     is_essential: bool = False
 
 
@@ -102,7 +102,9 @@ class Changes:
 
     def discard_strays_on_failure(self, target: Meridian, source: str) -> None:
         description = f"look for copies of {source} in {target.region}"
-        self.on_failure(description, self.discard_strays, target=target, source=source)
+        discard = functools.partial(self.discard_strays, target, source)
+        # A replica in a Region that is down can only be finished if its primary stays.
+        self.undo_steps.append(UndoStep(description, discard, is_essential=True))
 
     def discard_strays(self, target: Meridian, source: str) -> None:
         """Discards the copies from requests whose responses were lost."""
