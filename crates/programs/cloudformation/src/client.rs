@@ -209,7 +209,7 @@ impl CallError {
 
 /// Returns the setting that gets past a refusal, if there is one.
 fn advice(operation: &str, code: &str, message: &str) -> &'static str {
-    // With the setting, an unknown policy has no effect, so it can't be a boundary or deny anything.
+    // With the flag, an unknown policy has no effect, so it can't be a boundary or deny anything.
     let can_do_without =
         operation.starts_with("Attach") && !skipping::names_denying_policy(message);
     if code == "NoSuchEntity" && message.contains(":iam::aws:policy/") && can_do_without {

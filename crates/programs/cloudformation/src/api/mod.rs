@@ -233,7 +233,8 @@ impl Context<'_> {
             },
         };
         // The CDK names this role even in an account that was never bootstrapped.
-        let (account, region) = (self.account, self.region);
+        let account = self.account;
+        let region = self.region;
         let is_of_cdk = arn
             .starts_with(&format!("arn:{}:iam::{account}:role/cdk-", region.aws_partition()))
             && arn.ends_with(&format!("-cfn-exec-role-{account}-{region}"));

@@ -71,7 +71,8 @@ impl Run {
         secrets: &Secrets,
     ) -> Result<(Vec<Output>, Omissions), Halt> {
         let template = {
-            let (deployment, place) = (deployment.clone(), self.place.clone());
+            let deployment = deployment.clone();
+            let place = self.place.clone();
             self.shared.blocking(move || expand(&deployment, &place)).await?
         };
         let inputs = Inputs {
